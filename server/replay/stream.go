@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"math"
 
-	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/command/stream"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/rdb"
 )
@@ -18,7 +18,7 @@ func (d *dumper) streamForRedis88(it store.Item, key *Key) error {
 	if err != nil {
 		return err
 	}
-	value := command.AppendStream(dst, it, rdb.TypeStreamListpacks3)
+	value := stream.AppendValue(dst, it, rdb.TypeStreamListpacks3)
 	short, err := d.shortenNodes(it, value)
 	if short != nil {
 		key.Redis88, key.NeedsRedis88 = short, true

@@ -1,6 +1,11 @@
 package command
 
-import "github.com/ringcache/ringcache/server/internal/command/acl"
+import (
+	"fmt"
+	"strings"
+
+	"github.com/ringcache/ringcache/server/internal/command/acl"
+)
 
 // Caller is the state of a client connection that affects how its commands run. Every type that represents a request
 // embeds it and copies it as a whole, so that a new field reaches every node and goroutine that runs the request.
@@ -65,4 +70,17 @@ func cutTrailer(plan []byte) (commands []byte, flags uint8) {
 		return plan[:n], plan[n]
 	}
 	return plan, 0
+}
+
+// TakesExtendedInfo returns Caller.ExtendedInfo for a library, as CLIENT SETINFO names it.
+func TakesExtendedInfo(lib, version string) bool {
+	switch name, _, _ := strings.Cut(lib, "("); name { // wrappers name themselves in parentheses
+	case "redis-py":
+		return true
+	case "go-redis":
+		var major, minor int
+		_, err := fmt.Sscanf(version, "%d.%d", &major, &minor)
+		return err == nil && (major > 9 || major == 9 && minor >= 23)
+	}
+	return false
 }

@@ -118,7 +118,7 @@ func TestStreamIIDsExpire(t *testing.T) {
 // An import replays XADD IDMP with the ID that its source has chosen.
 func TestStreamIIDsInImportMode(t *testing.T) {
 	cl := newCluster(1)
-	wantReply(t, cl, "XADD s IDMP p i 9000000000000-1 f v", "-"+errIdmpExplicit)
+	wantReply(t, cl, "XADD s IDMP p i 9000000000000-1 f v", "-ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs")
 	cl.nodes[0].KS.SetImportMode(true)
 	cl.text("XADD s IDMP p i 9000000000000-1 f v")
 	cl.text("XADD s IDMP p i 9000000000000-2 f v")

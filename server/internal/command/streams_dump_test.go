@@ -2,9 +2,9 @@ package command
 
 import (
 	"bytes"
+	"encoding/binary"
 	"fmt"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -31,7 +31,12 @@ var nodeCounts = regexp.MustCompile(`radix-tree-\w+\r\n:\d+`)
 func hasEmptyNode(cl *cluster, key string) bool {
 	ks := cl.nodes[0].KS
 	s := asStream(ks.Lookup(ks.Ref(testSlot([]byte(key)), 0, []byte(key)), cl.now, 0))
-	return slices.ContainsFunc(nodeRange(0, s.Nodes()), func(i int) bool { return s.NodeLive(i) == 0 })
+	for i := range s.Nodes() {
+		if s.NodeLive(i) == 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // sameAfterDump compares replies about key and its restored DUMP, which lacks the empty nodes.
@@ -205,7 +210,9 @@ func FuzzRestoreStream(f *testing.F) {
 	}
 	for _, line := range []string{"XADD k IDMP p i * f v", "XADD k IDMPAUTO p * f v", "XNACK k g FAIL IDS 2 8-1 7-1"} {
 		seeds.text(line)
-		f.Add(encodeNodes(nil, streamFormat(s, rdb.TypeStreamListpacks2), s, nodeRange(0, s.Nodes())))
+		it := seeds.nodes[0].KS.Lookup(seeds.nodes[0].KS.Ref(testSlot([]byte("k")), 0, []byte("k")), seeds.now, 0)
+		f.Add(testTable.appendValue(nil, it))
+		f.Add(testTable.appendExact(nil, it))
 	}
 	f.Add([]byte("\x13\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00"))
 	cl := newCluster(1)
@@ -287,4 +294,12 @@ func TestTrimOfEmptyNodes(t *testing.T) {
 			t.Errorf("after %q the replica holds\n%v\nwant\n%v", lines, got, want)
 		}
 	}
+}
+
+func appendRawID(dst []byte, id store.StreamID) []byte {
+	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(dst, id.Ms), id.Seq)
+}
+
+func appendIDLengths(dst []byte, id store.StreamID) []byte {
+	return rdb.AppendLength(rdb.AppendLength(dst, id.Ms), id.Seq)
 }

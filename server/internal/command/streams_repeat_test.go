@@ -40,8 +40,9 @@ func TestReadOptionsPerStream(t *testing.T) {
 	streams := func(n int, id string) string { return " STREAMS" + strings.Repeat(" s", n) + strings.Repeat(id, n) }
 	counts, group := "XREAD"+strings.Repeat(" COUNT 1", many), "XREADGROUP GROUP g "+strings.Repeat("c", 100_000)
 	cl.text("XGROUP CREATE s g 0 MKSTREAM")
-	wantReply(t, cl, counts+streams(many, " 0"), "-"+errReadOptionsSize.Error())
-	wantReply(t, cl, group+streams(many, " >"), "-"+errReadOptionsSize.Error())
+	const tooLong = "-ERR the options are too long for this number of streams; read fewer streams at once"
+	wantReply(t, cl, counts+streams(many, " 0"), tooLong)
+	wantReply(t, cl, group+streams(many, " >"), tooLong)
 	wantReply(t, cl, counts+streams(10, " 0"), "*-1")
 	wantReply(t, cl, group+streams(10, " >"), "*-1")
 	wantReply(t, cl, "XREADGROUP GROUP g c COUNT 1 NOACK"+streams(300_000, " >"), "*-1")

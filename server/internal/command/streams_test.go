@@ -79,3 +79,13 @@ func TestStreamEffectsInSmallNodes(t *testing.T) {
 		}
 	}
 }
+
+func asStream(it store.Item) *store.Stream { return it.Object().(*store.Stream) }
+
+// pendingAfter returns the first pending entry after id, of one consumer or, if that is nil, of any.
+func pendingAfter(g *store.StreamGroup, id store.StreamID, of *store.StreamConsumer) (p store.PendingEntry, found bool) {
+	if id, found = id.Next(); found {
+		p, found = g.NextPending(id, of)
+	}
+	return p, found
+}

@@ -11,9 +11,12 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command/geo"
 	"github.com/ringcache/ringcache/server/internal/command/hll"
 	"github.com/ringcache/ringcache/server/internal/command/json"
+	"github.com/ringcache/ringcache/server/internal/command/stream"
 )
 
-var coreTypes = []command.CoreType{}
+var coreTypes = []command.CoreType{
+	stream.Type{},
+}
 
 var valueTypes = []command.ValueType{
 	bloom.Type{},

@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/command/stream"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/transaction/planner"
 	"github.com/ringcache/ringcache/server/resp"
@@ -33,7 +34,7 @@ func (m *multiRead) tags() int { return len(m.keys) }
 
 func (m *multiRead) begin() {
 	m.busy = true
-	for i, part := range command.SplitRead(m.wait.args, m.keys) {
+	for i, part := range stream.SplitRead(m.wait.args, m.keys) {
 		m.wait.send(resp.AppendCommand(nil, part), uint32(i), command.RequestID{})
 	}
 	m.busy = false

@@ -1,6 +1,7 @@
-package command
+package stream
 
 import (
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -23,7 +24,7 @@ var refPolicyNames = [...]string{store.KeepRefs: "keepref", store.DeleteRefs: "d
 // parseRefPolicy parses KEEPREF, DELREF or ACKED.
 func parseRefPolicy(arg []byte) (policy store.RefPolicy, ok bool) {
 	for i, name := range refPolicyNames {
-		if IsWord(arg, name) {
+		if command.IsWord(arg, name) {
 			return store.RefPolicy(i), true
 		}
 	}
@@ -36,12 +37,12 @@ func isRefPolicy(arg []byte) bool {
 }
 
 // parseDeleteArgs parses the options of XDELEX and XACKDEL from argument i on. It returns no IDs after an error reply.
-func parseDeleteArgs(c *Ctx, i int) (policy store.RefPolicy, ids [][]byte) {
+func parseDeleteArgs(c *command.Ctx, i int) (policy store.RefPolicy, ids [][]byte) {
 	for hasPolicy := false; i < len(c.Args); i++ {
 		switch arg := c.Args[i]; {
 		case !hasPolicy && isRefPolicy(arg):
 			policy, hasPolicy = parseRefPolicy(arg)
-		case IsWord(arg, "ids") && i+1 < len(c.Args):
+		case command.IsWord(arg, "ids") && i+1 < len(c.Args):
 			if ids = countedIDs(c, i+1, errDeleteNumIDs, errDeleteMismatch); ids == nil {
 				return policy, nil
 			}
@@ -57,17 +58,17 @@ func parseDeleteArgs(c *Ctx, i int) (policy store.RefPolicy, ids [][]byte) {
 	return policy, ids
 }
 
-// streamDelex implements XDELEX.
-func streamDelex(c *Ctx) {
+// xdelex implements XDELEX.
+func xdelex(c *command.Ctx) {
 	if s, _, ok := streamToChange(c); ok {
 		deleteEntries(c, s, nil, 2)
 	}
 }
 
-// streamAckdel implements XACKDEL.
-func streamAckdel(c *Ctx) {
+// xackdel implements XACKDEL.
+func xackdel(c *command.Ctx) {
 	it := lookupWriteNotifyMiss(c, c.Ref(1))
-	if RejectWrongType(c, it, store.TypeStream) {
+	if command.RejectWrongType(c, it, store.TypeStream) {
 		return
 	}
 	if s := asStream(it); s != nil && s.Group(c.Args[2]) != nil {
@@ -79,7 +80,7 @@ func streamAckdel(c *Ctx) {
 
 // deleteEntries deletes the entries that the options name. With a group, it deletes only those that it can acknowledge
 // there. Without a stream, it finds none.
-func deleteEntries(c *Ctx, s *store.Stream, g *store.StreamGroup, optionsAt int) {
+func deleteEntries(c *command.Ctx, s *store.Stream, g *store.StreamGroup, optionsAt int) {
 	policy, texts := parseDeleteArgs(c, optionsAt)
 	if texts == nil {
 		return
@@ -111,10 +112,10 @@ func deleteEntries(c *Ctx, s *store.Stream, g *store.StreamGroup, optionsAt int)
 	}
 	if s.Len() < length || pendingInAllGroups(s) < pending {
 		s.SyncUsage(c.Ref(1))
-		MarkChanged(c)
+		command.MarkChanged(c)
 	}
 	if s.Len() < length {
-		Notify(c, store.EventStream, "xdel", c.Ref(1))
+		command.Notify(c, store.EventStream, "xdel", c.Ref(1))
 	}
 }
 
@@ -125,8 +126,8 @@ func pendingInAllGroups(s *store.Stream) (n int) {
 	return n
 }
 
-// streamDel implements XDEL.
-func streamDel(c *Ctx) {
+// xdel implements XDEL.
+func xdel(c *command.Ctx) {
 	s, r, ok := streamToChange(c)
 	if !ok {
 		return
@@ -147,8 +148,8 @@ func streamDel(c *Ctx) {
 	}
 	if n > 0 {
 		s.SyncUsage(r)
-		MarkChanged(c)
-		Notify(c, store.EventStream, "xdel", r)
+		command.MarkChanged(c)
+		command.Notify(c, store.EventStream, "xdel", r)
 	}
 	c.Out.Int(int64(n))
 }

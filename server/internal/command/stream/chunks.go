@@ -1,31 +1,32 @@
-package command
+package stream
 
 import (
 	"math"
 	"slices"
 
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/rdb"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
 // BeginChunks emits a stream without nodes, and with only the released ones of many pending entries.
-func (streamType) BeginChunks(w *ChunkWriter, it store.Item) {
+func (Type) BeginChunks(w *command.ChunkWriter, it store.Item) {
 	s, group := asStream(it), encodeGroupHead
 	if w.SkipPending(pendingInAllGroups(s)) {
 		group = encodeGroup
 	}
-	code := streamFormat(s, rdb.TypeStreamListpacks3)
+	code := formatOf(s, rdb.TypeStreamListpacks3)
 	w.Create(encodeGroups(encodeEntries(w.Buffer[:0], code, s, nil), code, s, group))
 }
 
 // EndChunks emits the state that a cursor does not follow.
-func (streamType) EndChunks(w *ChunkWriter, it store.Item) {
+func (Type) EndChunks(w *command.ChunkWriter, it store.Item) {
 	s := asStream(it)
 	const code = rdb.TypeStreamListpacks3
 	w.Extend(encodeGroups(encodeEntries(w.Buffer[:0], code, s, nil), code, s, encodeGroupHead))
 	for _, g := range s.Groups() {
-		emitXgroup(w, "SETID", g.Name, g.Last.Append(nil), entriesreadName, DecimalArg(g.Read))
+		emitXgroup(w, "SETID", g.Name, g.Last.Append(nil), entriesreadName, command.DecimalArg(g.Read))
 	}
 }
 
@@ -55,12 +56,12 @@ func encodeGroupHead(dst []byte, code rdb.Type, g *store.StreamGroup) []byte {
 	return dst
 }
 
-func emitXgroup(w *ChunkWriter, subcommand, group string, args ...[]byte) {
+func emitXgroup(w *command.ChunkWriter, subcommand, group string, args ...[]byte) {
 	w.EmitSubcommand("XGROUP", subcommand, append([][]byte{[]byte(group)}, args...)...)
 }
 
 // Patch repeats an edit on the copy.
-func (streamType) Patch(w *ChunkWriter, o store.Object, e *store.EditOp) {
+func (Type) Patch(w *command.ChunkWriter, o store.Object, e *store.EditOp) {
 	s := o.(*store.Stream)
 	switch e.Kind {
 	case store.EditAddNodes:
@@ -85,34 +86,34 @@ func (streamType) Patch(w *ChunkWriter, o store.Object, e *store.EditOp) {
 	case store.EditAck:
 		w.Emit("XACK", append([][]byte{[]byte(e.Group)}, w.Items...)...)
 	case store.EditExpireIIDs:
-		w.Emit("XCFGSET", iidExpireName, []byte(e.Group), DecimalArg(e.Time))
+		w.Emit("XCFGSET", iidExpireName, []byte(e.Group), command.DecimalArg(e.Time))
 	case store.EditCountDuplicate:
 		w.Emit("XCFGSET", iidDuplicateName)
 	case store.EditConfigureIdmp:
-		w.Emit("XCFGSET", []byte("IDMP-DURATION"), DecimalArg(e.Time), []byte("IDMP-MAXSIZE"), DecimalArg(e.Count))
+		w.Emit("XCFGSET", []byte("IDMP-DURATION"), command.DecimalArg(e.Time), []byte("IDMP-MAXSIZE"), command.DecimalArg(e.Count))
 	default:
 		referToEntries(w, e)
 	}
 }
 
 // appendEntries appends a result of encodeEntries to the copy.
-func appendEntries(w *ChunkWriter, entries []byte) {
+func appendEntries(w *command.ChunkWriter, entries []byte) {
 	const groups = 0
 	w.Extend(rdb.AppendLength(entries, groups))
 }
 
 // referToEntries emits an edit whose command needs the entries in w.Items to exist. If the copy lacks them, it gets
 // placeholders for the duration of that command.
-func referToEntries(w *ChunkWriter, e *store.EditOp) {
+func referToEntries(w *command.ChunkWriter, e *store.EditOp) {
 	if e.Absent {
 		appendEntries(w, encodePlaceholders(w.Buffer[:0], w.Items))
 	}
-	switch group, name, count := []byte(e.Group), []byte(e.Name), DecimalArg(e.Count); e.Kind {
+	switch group, name, count := []byte(e.Group), []byte(e.Name), command.DecimalArg(e.Count); e.Kind {
 	case store.EditDeliver:
-		options := [][]byte{timeName, DecimalArg(e.Time), retriesName, count, forceName, justidName}
+		options := [][]byte{timeName, command.DecimalArg(e.Time), retriesName, count, forceName, justidName}
 		w.Emit("XCLAIM", slices.Concat([][]byte{group, name, zero}, w.Items, options)...)
 	case store.EditNack:
-		head := [][]byte{group, []byte("FAIL"), retriesName, count, forceName, []byte("IDS"), DecimalArg(int64(len(w.Items)))}
+		head := [][]byte{group, []byte("FAIL"), retriesName, count, forceName, []byte("IDS"), command.DecimalArg(int64(len(w.Items)))}
 		w.Emit("XNACK", slices.Concat(head, w.Items)...)
 	default:
 		w.Emit("XIDMPRECORD", group, name, w.Items[0])
@@ -127,7 +128,7 @@ func referToEntries(w *ChunkWriter, e *store.EditOp) {
 func encodePlaceholders(dst []byte, texts [][]byte) []byte {
 	ids, node := make([]store.StreamID, len(texts)), store.PlaceholderNode()
 	for i, text := range texts {
-		ids[i], _ = parseStreamID(text, 0, true)
+		ids[i], _ = parseID(text, 0, true)
 	}
 	slices.SortFunc(ids, store.StreamID.Compare)
 	ids = slices.Compact(ids)
@@ -141,7 +142,7 @@ func encodePlaceholders(dst []byte, texts [][]byte) []byte {
 }
 
 // Extend appends the nodes of a chunk to an existing stream.
-func (s restoredStream) Extend(c *Ctx, r store.Ref, it store.Item) {
+func (s restored) Extend(c *command.Ctx, r store.Ref, it store.Item) {
 	if !it.Exists() || it.Type() != store.TypeStream {
 		c.Out.Error(resp.ErrWrongType)
 		return

@@ -1,10 +1,11 @@
-package command
+package stream
 
 import (
 	"math"
 	"slices"
 	"strconv"
 
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -23,7 +24,7 @@ const (
 
 // claimWriter replicates deliveries as XCLAIM effects, batching consecutive IDs with the same delivery count.
 type claimWriter struct {
-	c     *Ctx
+	c     *command.Ctx
 	r     store.Ref
 	g     *store.StreamGroup
 	to    *store.StreamConsumer
@@ -50,7 +51,7 @@ func (w *claimWriter) flush() {
 	if len(w.ids) == 0 {
 		return
 	}
-	args := append(streamScratchOf(w.c).args[:0], xclaimName, w.r.Key(), []byte(w.g.Name), []byte(w.to.Name), zero)
+	args := append(scratchOf(w.c).args[:0], xclaimName, w.r.Key(), []byte(w.g.Name), []byte(w.to.Name), zero)
 	args = appendIDs(args, w.ids)
 	args = append(args, timeName, strconv.AppendInt(nil, w.time, 10), retriesName, strconv.AppendInt(nil, w.count, 10),
 		forceName, justidName, lastidName, w.g.Last.Append(nil))
@@ -70,17 +71,17 @@ func appendIDs(args [][]byte, ids []store.StreamID) [][]byte {
 }
 
 // emitAck replicates the removal of pending entries as XACK.
-func emitAck(c *Ctx, r store.Ref, g *store.StreamGroup, ids []store.StreamID) {
+func emitAck(c *command.Ctx, r store.Ref, g *store.StreamGroup, ids []store.StreamID) {
 	if len(ids) > 0 && c.KS.HasSink() && !c.Applying() {
 		c.ReplicateAs(r.Slot, r.DB, appendIDs([][]byte{xackName, r.Key(), []byte(g.Name)}, ids)...)
 	}
 }
 
-// streamAck implements XACK.
-func streamAck(c *Ctx) {
+// xack implements XACK.
+func xack(c *command.Ctx) {
 	r := c.Ref(1)
 	it := lookupWriteNotifyMiss(c, r)
-	if RejectWrongType(c, it, store.TypeStream) {
+	if command.RejectWrongType(c, it, store.TypeStream) {
 		return
 	}
 	s := asStream(it)
@@ -102,7 +103,7 @@ func streamAck(c *Ctx) {
 	}
 	if n > 0 {
 		s.SyncUsage(r)
-		MarkChanged(c)
+		command.MarkChanged(c)
 	}
 	c.Out.Int(int64(n))
 }
@@ -124,15 +125,15 @@ func (o *claimArgs) takes(p store.PendingEntry, pending bool, now int64) bool {
 	return o.force
 }
 
-func parseClaimArgs(c *Ctx) (o claimArgs, ok bool) {
+func parseClaimArgs(c *command.Ctx) (o claimArgs, ok bool) {
 	if o.minIdle, ok = intArgOr(c, 4, errClaimIdle); !ok {
 		return o, false
 	}
 	o.minIdle = max(o.minIdle, 0)
 	i := 5
-	o.ids = streamScratchOf(c).ids[:0]
+	o.ids = scratchOf(c).ids[:0]
 	for ; i < len(c.Args); i++ {
-		id, ok := parseStreamID(c.Args[i], 0, true)
+		id, ok := parseID(c.Args[i], 0, true)
 		if !ok {
 			break
 		}
@@ -143,25 +144,25 @@ func parseClaimArgs(c *Ctx) (o claimArgs, ok bool) {
 	for ; i < len(c.Args); i++ {
 		arg, more := c.Args[i], i < len(c.Args)-1
 		switch {
-		case IsWord(arg, "force"):
+		case command.IsWord(arg, "force"):
 			o.force = true
 			continue
-		case IsWord(arg, "justid"):
+		case command.IsWord(arg, "justid"):
 			o.justid = true
 			continue
-		case IsWord(arg, "idle") && more:
+		case command.IsWord(arg, "idle") && more:
 			o.time, ok = intArgOr(c, i+1, errClaimIDLE)
 			o.time = c.Now - o.time
-		case IsWord(arg, "time") && more:
+		case command.IsWord(arg, "time") && more:
 			o.time, ok = intArgOr(c, i+1, errClaimTime)
-		case IsWord(arg, "retrycount") && more:
+		case command.IsWord(arg, "retrycount") && more:
 			if o.count, ok = intArgOr(c, i+1, errClaimCount); o.count < 0 && c.Applying() {
 				o.count = math.MaxInt64 // the count overflowed on an older-version primary
 			}
-		case IsWord(arg, "lastid") && more:
+		case command.IsWord(arg, "lastid") && more:
 			o.last, ok = idArg(c, i+1)
 		default:
-			c.Out.Error("ERR Unrecognized XCLAIM option '" + CString(arg) + "'")
+			c.Out.Error("ERR Unrecognized XCLAIM option '" + command.CString(arg) + "'")
 			ok = false
 		}
 		if !ok {
@@ -176,8 +177,8 @@ func parseClaimArgs(c *Ctx) (o claimArgs, ok bool) {
 }
 
 // groupOf returns the stream and group in arguments 1 and 2. If either is missing, it replies with an error.
-func groupOf(c *Ctx, it store.Item) (s *store.Stream, g *store.StreamGroup) {
-	if RejectWrongType(c, it, store.TypeStream) {
+func groupOf(c *command.Ctx, it store.Item) (s *store.Stream, g *store.StreamGroup) {
+	if command.RejectWrongType(c, it, store.TypeStream) {
 		return nil, nil
 	}
 	if s = asStream(it); s != nil {
@@ -189,8 +190,8 @@ func groupOf(c *Ctx, it store.Item) (s *store.Stream, g *store.StreamGroup) {
 	return s, g
 }
 
-// streamClaim implements XCLAIM.
-func streamClaim(c *Ctx) {
+// xclaim implements XCLAIM.
+func xclaim(c *command.Ctx) {
 	r := c.Ref(1)
 	s, g := groupOf(c, lookupWriteNotifyMiss(c, r))
 	if g == nil {
@@ -248,11 +249,11 @@ func streamClaim(c *Ctx) {
 
 // touchConsumer creates the consumer if needed, and updates its seen time even if it receives nothing. The caller must
 // then update the stream's memory accounting.
-func touchConsumer(c *Ctx, r store.Ref, g *store.StreamGroup, name []byte) *store.StreamConsumer {
+func touchConsumer(c *command.Ctx, r store.Ref, g *store.StreamGroup, name []byte) *store.StreamConsumer {
 	consumer := g.Consumer(name)
 	if consumer == nil {
 		consumer = g.AddConsumer(name, c.Now)
-		Notify(c, store.EventStream, "xgroup-createconsumer", r)
+		command.Notify(c, store.EventStream, "xgroup-createconsumer", r)
 		c.ReplicateAs(r.Slot, r.DB, xgroupName, createconsumerName, r.Key(), []byte(g.Name), name)
 	}
 	consumer.Seen = c.Now
@@ -261,7 +262,7 @@ func touchConsumer(c *Ctx, r store.Ref, g *store.StreamGroup, name []byte) *stor
 
 // claimEntry assigns an entry, currently pending for the consumer of, to w.to. History reads replicate as claims by the
 // same consumer, which must not update its active time.
-func claimEntry(c *Ctx, w *claimWriter, id store.StreamID, count int64, of *store.StreamConsumer) {
+func claimEntry(c *command.Ctx, w *claimWriter, id store.StreamID, count int64, of *store.StreamConsumer) {
 	if of != w.to || !c.Applying() {
 		w.to.Active = c.Now
 	}
@@ -269,16 +270,16 @@ func claimEntry(c *Ctx, w *claimWriter, id store.StreamID, count int64, of *stor
 	w.add(id, count)
 }
 
-func replyClaimed(c *Ctx, it *store.StreamIter, justid bool) {
+func replyClaimed(c *command.Ctx, it *store.StreamIter, justid bool) {
 	if justid {
 		writeID(c, it.ID())
 	} else {
-		replyStreamEntry(c, it)
+		replyEntry(c, it)
 	}
 }
 
 // autoclaimArgs parses the arguments of XAUTOCLAIM, or replies with an error.
-func autoclaimArgs(c *Ctx) (minIdle int64, start store.StreamID, count int64, justid, ok bool) {
+func autoclaimArgs(c *command.Ctx) (minIdle int64, start store.StreamID, count int64, justid, ok bool) {
 	count = autoclaimCount
 	if minIdle, ok = intArgOr(c, 4, errAutoIdle); !ok {
 		return
@@ -288,7 +289,7 @@ func autoclaimArgs(c *Ctx) (minIdle int64, start store.StreamID, count int64, ju
 	}
 	for i := 6; i < len(c.Args); i++ {
 		switch {
-		case IsWord(c.Args[i], "count") && i < len(c.Args)-1:
+		case command.IsWord(c.Args[i], "count") && i < len(c.Args)-1:
 			i++
 			if count, ok = intArgOr(c, i, errAutoCount); !ok {
 				return
@@ -297,7 +298,7 @@ func autoclaimArgs(c *Ctx) (minIdle int64, start store.StreamID, count int64, ju
 				c.Out.Error(errAutoCount)
 				return minIdle, start, count, justid, false
 			}
-		case IsWord(c.Args[i], "justid"):
+		case command.IsWord(c.Args[i], "justid"):
 			justid = true
 		default:
 			c.Out.Error(resp.ErrSyntax)
@@ -307,8 +308,8 @@ func autoclaimArgs(c *Ctx) (minIdle int64, start store.StreamID, count int64, ju
 	return minIdle, start, count, justid, true
 }
 
-// streamAutoclaim implements XAUTOCLAIM.
-func streamAutoclaim(c *Ctx) {
+// xautoclaim implements XAUTOCLAIM.
+func xautoclaim(c *command.Ctx) {
 	r := c.Ref(1)
 	it := lookupWriteNotifyMiss(c, r) // the keymiss event is emitted even if the arguments are invalid
 	minIdle, from, count, justid, ok := autoclaimArgs(c)
@@ -347,7 +348,7 @@ func streamAutoclaim(c *Ctx) {
 	if !more {
 		p.ID = store.StreamID{}
 	}
-	head := resp.Writer{B: streamScratchOf(c).buf[:0]} // the cursor comes first in the reply, but is known only now
+	head := resp.Writer{B: scratchOf(c).buf[:0]} // the cursor comes first in the reply, but is known only now
 	head.Array(3)
 	head.BulkString(p.ID.String())
 	head.Array(n)
@@ -362,8 +363,8 @@ func streamAutoclaim(c *Ctx) {
 }
 
 // lookupWriteNotifyMiss is LookupWrite with a keymiss event, for commands whose lookup Redis treats as a read.
-func lookupWriteNotifyMiss(c *Ctx, r store.Ref) store.Item {
+func lookupWriteNotifyMiss(c *command.Ctx, r store.Ref) store.Item {
 	it := c.LookupWrite(r)
-	NotifyMiss(c, r, it)
+	command.NotifyMiss(c, r, it)
 	return it
 }

@@ -1,9 +1,10 @@
-package command
+package stream
 
 import (
 	"cmp"
 	"math"
 
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
@@ -15,18 +16,18 @@ const streamExpansion = 8
 // entriesBytes returns about how many bytes the reply has for up to count entries from lo to hi.
 func entriesBytes(s *store.Stream, lo, hi store.StreamID, count int64) (bytes int) {
 	for it := s.Iter(lo, hi, false); count > 0 && it.Next(); count-- {
-		bytes += ElementFraming
+		bytes += command.ElementFraming
 		for range it.Fields() {
 			field, value := it.Pair()
-			bytes += ReplyBytes(field) + ReplyBytes(value)
+			bytes += command.ReplyBytes(field) + command.ReplyBytes(value)
 		}
 	}
 	return bytes
 }
 
 // rejectDeliveries is RejectReply for XREADGROUP, whose streams and groups must exist.
-func rejectDeliveries(c *Ctx, o *readArgs, ids []store.StreamID) bool {
-	return RejectReply(c, streamExpansion*KeyBytes(c, o.keyAt, o.keyAt+o.keys), func() (bytes int) {
+func rejectDeliveries(c *command.Ctx, o *readArgs, ids []store.StreamID) bool {
+	return command.RejectReply(c, streamExpansion*command.KeyBytes(c, o.keyAt, o.keyAt+o.keys), func() (bytes int) {
 		for i, id := range ids {
 			bytes += deliveryBytes(c, o, asStream(c.KS.Lookup(c.Ref(o.keyAt+i), c.Now, store.Expired)), id)
 		}
@@ -35,7 +36,7 @@ func rejectDeliveries(c *Ctx, o *readArgs, ids []store.StreamID) bool {
 }
 
 // deliveryBytes returns the size of what serveGroup would write.
-func deliveryBytes(c *Ctx, o *readArgs, s *store.Stream, after store.StreamID) (bytes int) {
+func deliveryBytes(c *command.Ctx, o *readArgs, s *store.Stream, after store.StreamID) (bytes int) {
 	g, left := s.Group(o.group), cmp.Or(o.count, math.MaxInt64)
 	if after == store.MaxStreamID {
 		for _, p := range idleEntries(c, g, o) {
@@ -56,8 +57,8 @@ func deliveryBytes(c *Ctx, o *readArgs, s *store.Stream, after store.StreamID) (
 }
 
 // rejectClaim is RejectReply for XCLAIM.
-func rejectClaim(c *Ctx, s *store.Stream, g *store.StreamGroup, o *claimArgs) bool {
-	return RejectReply(c, streamExpansion*s.Size()*len(o.ids), func() (bytes int) {
+func rejectClaim(c *command.Ctx, s *store.Stream, g *store.StreamGroup, o *claimArgs) bool {
+	return command.RejectReply(c, streamExpansion*s.Size()*len(o.ids), func() (bytes int) {
 		taken, staysIdle := map[store.StreamID]bool{}, c.Now-o.time >= o.minIdle
 		for _, id := range o.ids {
 			if p, pending := g.PendingOf(id); o.takes(p, pending, c.Now) && (staysIdle || !taken[id]) {
@@ -69,9 +70,9 @@ func rejectClaim(c *Ctx, s *store.Stream, g *store.StreamGroup, o *claimArgs) bo
 }
 
 // rejectAutoclaim is RejectReply for XAUTOCLAIM.
-func rejectAutoclaim(c *Ctx, s *store.Stream, g *store.StreamGroup, from store.StreamID, minIdle, count int64, justid bool) bool {
+func rejectAutoclaim(c *command.Ctx, s *store.Stream, g *store.StreamGroup, from store.StreamID, minIdle, count int64, justid bool) bool {
 	const idBytes = 24 // as a bulk string, with a time of today
-	return RejectReply(c, streamExpansion*s.Size(), func() (bytes int) {
+	return command.RejectReply(c, streamExpansion*s.Size(), func() (bytes int) {
 		for attempts, more := count*claimAttempts, true; more && attempts > 0 && count > 0; attempts-- {
 			p, found := g.NextPending(from, nil)
 			if !found {
@@ -90,7 +91,7 @@ func rejectAutoclaim(c *Ctx, s *store.Stream, g *store.StreamGroup, from store.S
 }
 
 // rejectRepeatedClaims rejects an XCLAIM that repeats long entries too often. Call it before any change.
-func rejectRepeatedClaims(c *Ctx, s *store.Stream, ids []store.StreamID) bool {
+func rejectRepeatedClaims(c *command.Ctx, s *store.Stream, ids []store.StreamID) bool {
 	if s.Size() <= c.Table.Limits.LongReply/max(1, len(ids)) { // no entry is larger than the stream
 		return false
 	}
@@ -107,7 +108,7 @@ func rejectRepeatedClaims(c *Ctx, s *store.Stream, ids []store.StreamID) bool {
 			}
 		}
 		if left < 0 {
-			c.Out.Error(ErrTooManyRepeats)
+			c.Out.Error(command.ErrTooManyRepeats)
 			return true
 		}
 	}
@@ -116,7 +117,7 @@ func rejectRepeatedClaims(c *Ctx, s *store.Stream, ids []store.StreamID) bool {
 
 // rejectRepeatedHistories rejects an XREADGROUP that scans the same pending entries too often, estimating their size by
 // that of the stream. Call it before any change.
-func rejectRepeatedHistories(c *Ctx, o *readArgs, ids []store.StreamID, guard *RepeatGuard) bool {
+func rejectRepeatedHistories(c *command.Ctx, o *readArgs, ids []store.StreamID, guard *command.RepeatGuard) bool {
 	var names [][]byte
 	for i, id := range ids {
 		if id != store.MaxStreamID || o.claims {

@@ -1,9 +1,10 @@
-package command
+package stream
 
 import (
 	"math"
 	"slices"
 
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
@@ -14,9 +15,9 @@ const (
 )
 
 // readGroupCost is the ExtraBytes of XREADGROUP: one pending entry per new or claimed entry, up to COUNT.
-func readGroupCost(c *Ctx, it store.Item) int {
+func readGroupCost(c *command.Ctx, it store.Item) int {
 	s := asStream(it)
-	if s == nil || !slices.ContainsFunc(c.Args, func(arg []byte) bool { return string(TruncateAtNUL(arg)) == ">" }) {
+	if s == nil || !slices.ContainsFunc(c.Args, func(arg []byte) bool { return string(command.TruncateAtNUL(arg)) == ">" }) {
 		return 0 // the call only reads entries that are already pending
 	}
 	g := s.Group(GroupOf(c.Args))
@@ -41,17 +42,17 @@ func readGroupCost(c *Ctx, it store.Item) int {
 }
 
 // pendingPerArgCost is the ExtraBytes of commands that can make each argument a pending entry.
-func pendingPerArgCost(c *Ctx, _ store.Item) int { return len(c.Args) * pendingEntryBytes }
+func pendingPerArgCost(c *command.Ctx, _ store.Item) int { return len(c.Args) * pendingEntryBytes }
 
 // autoclaimCost is the ExtraBytes of XAUTOCLAIM, which transfers up to COUNT pending entries.
-func autoclaimCost(c *Ctx, it store.Item) int {
+func autoclaimCost(c *command.Ctx, it store.Item) int {
 	s := asStream(it)
 	if s == nil || s.Group(c.Args[2]) == nil {
 		return 0
 	}
 	most := int64(autoclaimCount)
 	for i := 6; i < len(c.Args)-1; i++ {
-		if n, ok := store.ParseInt(c.Args[i+1]); ok && IsWord(c.Args[i], "count") {
+		if n, ok := store.ParseInt(c.Args[i+1]); ok && command.IsWord(c.Args[i], "count") {
 			most = max(n, 0)
 		}
 	}

@@ -1,9 +1,10 @@
-package command
+package stream
 
 import (
 	"encoding/binary"
 	"slices"
 
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/rdb"
 )
@@ -19,8 +20,8 @@ const (
 	minIIDBytes      = 3
 )
 
-// streamFormat returns the oldest type, from oldest on, that holds the stream's features.
-func streamFormat(s *store.Stream, oldest rdb.Type) rdb.Type {
+// formatOf returns the oldest type, from oldest on, that holds the stream's features.
+func formatOf(s *store.Stream, oldest rdb.Type) rdb.Type {
 	switch {
 	case s.HasNacked():
 		return rdb.TypeStreamListpacks5
@@ -31,22 +32,22 @@ func streamFormat(s *store.Stream, oldest rdb.Type) rdb.Type {
 }
 
 // Encode prefers the format of Redis 7.0, although that lacks the consumers' active times.
-func (streamType) Encode(dst []byte, it store.Item) []byte {
-	return AppendStream(dst, it, rdb.TypeStreamListpacks2)
+func (Type) Encode(dst []byte, it store.Item) []byte {
+	return AppendValue(dst, it, rdb.TypeStreamListpacks2)
 }
 
-// AppendStream appends a stream's RDB type and value, in the type oldest unless it needs a later one. It omits nodes
+// AppendValue appends a stream's RDB type and value, in the type oldest unless it needs a later one. It omits nodes
 // without live entries, which a trim can leave behind, because Redis 8.8 refuses them.
-func AppendStream(dst []byte, it store.Item, oldest rdb.Type) []byte {
+func AppendValue(dst []byte, it store.Item, oldest rdb.Type) []byte {
 	s := asStream(it)
 	nodes := slices.DeleteFunc(nodeRange(0, s.Nodes()), func(i int) bool { return s.NodeLive(i) == 0 })
-	return encodeNodes(dst, streamFormat(s, oldest), s, nodes)
+	return encodeNodes(dst, formatOf(s, oldest), s, nodes)
 }
 
 // EncodeExact keeps all nodes, and the active times of consumers.
-func (streamType) EncodeExact(dst []byte, it store.Item) []byte {
+func (Type) EncodeExact(dst []byte, it store.Item) []byte {
 	s := asStream(it)
-	return encodeNodes(dst, streamFormat(s, rdb.TypeStreamListpacks3), s, nodeRange(0, s.Nodes()))
+	return encodeNodes(dst, formatOf(s, rdb.TypeStreamListpacks3), s, nodeRange(0, s.Nodes()))
 }
 
 // nodeRange returns the indexes in [from, to).
@@ -155,45 +156,45 @@ func appendIDLengths(dst []byte, id store.StreamID) []byte {
 	return rdb.AppendLength(rdb.AppendLength(dst, id.Ms), id.Seq)
 }
 
-// streamReader reads a stream payload. Its error is sticky.
-type streamReader struct {
+// payloadReader reads a stream payload. Its error is sticky.
+type payloadReader struct {
 	*rdb.Reader
 	err error
 }
 
-func (r *streamReader) length() (n uint64) {
+func (r *payloadReader) length() (n uint64) {
 	if r.err == nil {
 		n, r.err = r.Length()
 	}
 	return n
 }
 
-func (r *streamReader) count(size int) (n int) {
+func (r *payloadReader) count(size int) (n int) {
 	if r.err == nil {
 		n, r.err = r.Count(size)
 	}
 	return n
 }
 
-func (r *streamReader) str() (b []byte) {
+func (r *payloadReader) str() (b []byte) {
 	if r.err == nil {
 		b, r.err = r.String(nil)
 	}
 	return b
 }
 
-func (r *streamReader) time() (n int64) {
+func (r *payloadReader) time() (n int64) {
 	if r.err == nil {
 		n, r.err = r.Int64()
 	}
 	return n
 }
 
-func (r *streamReader) lengths() store.StreamID {
+func (r *payloadReader) lengths() store.StreamID {
 	return store.StreamID{Ms: r.length(), Seq: r.length()}
 }
 
-func (r *streamReader) rawID() (id store.StreamID) {
+func (r *payloadReader) rawID() (id store.StreamID) {
 	if r.err != nil {
 		return id
 	}
@@ -209,8 +210,8 @@ func parseRawID(b []byte) store.StreamID {
 }
 
 // Decode reads and validates a payload.
-func (streamType) Decode(code rdb.Type, from *rdb.Reader) (Restored, error) {
-	r := streamReader{Reader: from}
+func (Type) Decode(code rdb.Type, from *rdb.Reader) (command.Restored, error) {
+	r := payloadReader{Reader: from}
 	d := &store.StreamData{Uncounted: code == rdb.TypeStreamListpacks}
 	for range r.count(minNodeBytes) {
 		id, node := r.str(), r.str()
@@ -238,10 +239,10 @@ func (streamType) Decode(code rdb.Type, from *rdb.Reader) (Restored, error) {
 	if err := d.Check(); err != nil {
 		return nil, rdb.ErrFormat
 	}
-	return restoredStream{d}, nil
+	return restored{d}, nil
 }
 
-func (r *streamReader) group(code rdb.Type) (g store.StreamGroupData) {
+func (r *payloadReader) group(code rdb.Type) (g store.StreamGroupData) {
 	g.Name = r.str()
 	g.Last = r.lengths()
 	if code != rdb.TypeStreamListpacks {
@@ -265,14 +266,14 @@ func (r *streamReader) group(code rdb.Type) (g store.StreamGroupData) {
 	return g
 }
 
-func (r *streamReader) rawIDs() (ids []store.StreamID) {
+func (r *payloadReader) rawIDs() (ids []store.StreamID) {
 	for n := r.count(streamIDBytes); n > 0 && r.err == nil; n-- {
 		ids = append(ids, r.rawID())
 	}
 	return ids
 }
 
-func (r *streamReader) idmp(d *store.StreamData) {
+func (r *payloadReader) idmp(d *store.StreamData) {
 	config := store.IdmpConfig{Seconds: int64(r.length()), Size: int64(r.length())}
 	for n := r.count(minProducerBytes); n > 0 && r.err == nil; n-- {
 		p := store.ProducerData{Name: r.str()}
@@ -284,16 +285,16 @@ func (r *streamReader) idmp(d *store.StreamData) {
 	d.Idmp = &store.IdmpHead{IdmpConfig: config, Added: r.length(), Duplicates: r.length()}
 }
 
-type restoredStream struct{ *store.StreamData }
+type restored struct{ *store.StreamData }
 
-func (s restoredStream) Create(c *Ctx, r store.Ref, it store.Item, at int64, _ bool) store.Item {
+func (s restored) Create(c *command.Ctx, r store.Ref, it store.Item, at int64, _ bool) store.Item {
 	o := c.KS.LoadStream(r.Slot, s.StreamData)
 	it = c.KS.SetObject(r, it, o, at, c.Now)
 	o.MarkAccounted()
 	return it
 }
 
-func (s restoredStream) BlockBytes() (n int) {
+func (s restored) BlockBytes() (n int) {
 	for i := range s.Nodes {
 		n += store.BlocksFor(len(s.Nodes[i].Data))
 	}

@@ -1,8 +1,9 @@
-package command
+package stream
 
 import (
 	"math"
 
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
@@ -21,13 +22,13 @@ type nackArgs struct {
 	force bool
 }
 
-func parseNackArgs(c *Ctx) (o nackArgs, ok bool) {
+func parseNackArgs(c *command.Ctx) (o nackArgs, ok bool) {
 	switch mode := c.Args[3]; {
-	case IsWord(mode, "silent"):
+	case command.IsWord(mode, "silent"):
 		o.count, o.less = -1, 1
-	case IsWord(mode, "fail"):
+	case command.IsWord(mode, "fail"):
 		o.count = -1
-	case IsWord(mode, "fatal"):
+	case command.IsWord(mode, "fatal"):
 		o.count = math.MaxInt64
 	default:
 		c.Out.Error(errNackMode)
@@ -36,7 +37,7 @@ func parseNackArgs(c *Ctx) (o nackArgs, ok bool) {
 	var texts [][]byte
 	for i := 4; i < len(c.Args); i++ {
 		switch arg, more := c.Args[i], i+1 < len(c.Args); {
-		case IsWord(arg, "ids") && more:
+		case command.IsWord(arg, "ids") && more:
 			mismatch := errNackMismatch
 			if n, _ := store.ParseInt(c.Args[i+1]); n > math.MaxInt32 {
 				mismatch = errNackNumIDs
@@ -45,15 +46,15 @@ func parseNackArgs(c *Ctx) (o nackArgs, ok bool) {
 				return o, false
 			}
 			i += 1 + len(texts)
-		case IsWord(arg, "force"):
+		case command.IsWord(arg, "force"):
 			o.force = true
-		case IsWord(arg, "retrycount") && more:
+		case command.IsWord(arg, "retrycount") && more:
 			i++
-			if o.count, ok = IntWithin(c, i, math.MaxInt64, errNackCount); !ok {
+			if o.count, ok = command.IntWithin(c, i, math.MaxInt64, errNackCount); !ok {
 				return o, false
 			}
 		default:
-			c.Out.Error("ERR Unrecognized XNACK option '" + CString(arg) + "'")
+			c.Out.Error("ERR Unrecognized XNACK option '" + command.CString(arg) + "'")
 			return o, false
 		}
 	}
@@ -65,8 +66,8 @@ func parseNackArgs(c *Ctx) (o nackArgs, ok bool) {
 	return o, ok
 }
 
-// streamNack implements XNACK.
-func streamNack(c *Ctx) {
+// xnack implements XNACK.
+func xnack(c *command.Ctx) {
 	r := c.Ref(1)
 	s, g := groupOf(c, c.LookupWrite(r))
 	if g == nil {
@@ -89,7 +90,7 @@ func streamNack(c *Ctx) {
 	}
 	if n > 0 {
 		s.SyncUsage(r)
-		MarkChanged(c)
+		command.MarkChanged(c)
 		signalClaimers(c, r, g)
 	}
 	c.Out.Int(n)

@@ -1,10 +1,11 @@
-package command
+package stream
 
 import (
 	"errors"
 	"iter"
 	"slices"
 
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
@@ -16,13 +17,13 @@ func readOptions(args [][]byte) iter.Seq2[int, int] {
 		var size int
 		for i := 1; i < len(args)-1; i += size {
 			switch arg := args[i]; {
-			case IsWord(arg, "streams"):
+			case command.IsWord(arg, "streams"):
 				size = len(args) - i
-			case IsWord(arg, "group"):
+			case command.IsWord(arg, "group"):
 				size = 3
-			case IsWord(arg, "block"), IsWord(arg, "count"), IsWord(arg, "claim"):
+			case command.IsWord(arg, "block"), command.IsWord(arg, "count"), command.IsWord(arg, "claim"):
 				size = 2
-			case IsWord(arg, "noack"):
+			case command.IsWord(arg, "noack"):
 				size = 1
 			default:
 				return
@@ -37,7 +38,7 @@ func readOptions(args [][]byte) iter.Seq2[int, int] {
 // readOptionAt returns the position after the last occurrence of an option's name, or 0.
 func readOptionAt(args [][]byte, name string) (at int) {
 	for i := range readOptions(args) {
-		if IsWord(args[i], name) {
+		if command.IsWord(args[i], name) {
 			at = i + 1
 		}
 	}
@@ -96,7 +97,7 @@ func SplitRead(args [][]byte, pos []int) [][][]byte {
 	for n, at := range pos {
 		idText := args[at+len(pos)]
 		parts[n] = append(slices.Clip(head), args[at], idText)
-		if id, ok := parseStreamID(idText, 0, true); claims && ok && id != store.MaxStreamID {
+		if id, ok := parseID(idText, 0, true); claims && ok && id != store.MaxStreamID {
 			head, claims = withoutClaim(head), false // see serveGroup
 		}
 	}
@@ -107,7 +108,7 @@ func SplitRead(args [][]byte, pos []int) [][][]byte {
 func withoutClaim(head [][]byte) [][]byte {
 	kept := [][]byte{head[0]}
 	for i, size := range readOptions(head) {
-		if !IsWord(head[i], "claim") {
+		if !command.IsWord(head[i], "claim") {
 			kept = append(kept, head[i:i+size]...)
 		}
 	}

@@ -1,17 +1,18 @@
-package command
+package stream
 
 import (
 	"math"
 	"sort"
 
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// streamLen implements XLEN.
-func streamLen(c *Ctx) {
+// xlen implements XLEN.
+func xlen(c *command.Ctx) {
 	it := c.LookupRead(c.Ref(1))
-	if RejectWrongType(c, it, store.TypeStream) {
+	if command.RejectWrongType(c, it, store.TypeStream) {
 		return
 	}
 	n := 0
@@ -21,14 +22,14 @@ func streamLen(c *Ctx) {
 	c.Out.Int(int64(n))
 }
 
-// streamRange implements XRANGE.
-func streamRange(c *Ctx) { replyStreamRange(c, 2, 3, false) }
+// xrange implements XRANGE.
+func xrange(c *command.Ctx) { replyRange(c, 2, 3, false) }
 
-// streamRevrange implements XREVRANGE.
-func streamRevrange(c *Ctx) { replyStreamRange(c, 3, 2, true) }
+// xrevrange implements XREVRANGE.
+func xrevrange(c *command.Ctx) { replyRange(c, 3, 2, true) }
 
-// replyStreamRange replies with the entries between the IDs in arguments loAt and hiAt.
-func replyStreamRange(c *Ctx, loAt, hiAt int, rev bool) {
+// replyRange replies with the entries between the IDs in arguments loAt and hiAt.
+func replyRange(c *command.Ctx, loAt, hiAt int, rev bool) {
 	lo, ok := startArg(c, loAt)
 	if !ok {
 		return
@@ -39,17 +40,17 @@ func replyStreamRange(c *Ctx, loAt, hiAt int, rev bool) {
 	}
 	count := int64(-1)
 	for i := 4; i < len(c.Args); i += 2 {
-		if !IsWord(c.Args[i], "count") || i == len(c.Args)-1 {
+		if !command.IsWord(c.Args[i], "count") || i == len(c.Args)-1 {
 			c.Out.Error(resp.ErrSyntax)
 			return
 		}
-		if count, ok = IntArg(c, i+1); !ok {
+		if count, ok = command.IntArg(c, i+1); !ok {
 			return
 		}
 		count = max(count, 0)
 	}
 	it := c.LookupRead(c.Ref(1))
-	if RejectWrongType(c, it, store.TypeStream) {
+	if command.RejectWrongType(c, it, store.TypeStream) {
 		return
 	}
 	s := asStream(it)
@@ -58,29 +59,29 @@ func replyStreamRange(c *Ctx, loAt, hiAt int, rev bool) {
 		c.Out.Array(0)
 	case count == 0:
 		c.Out.NullArray()
-	case !replyStreamIncrementally(c, s, lo, hi, max(count, 0), rev):
-		replyStreamEntries(c, s, lo, hi, max(count, 0), rev)
+	case !replyIncrementally(c, s, lo, hi, max(count, 0), rev):
+		replyEntries(c, s, lo, hi, max(count, 0), rev)
 	}
 }
 
-// replyStreamIncrementally tries to start an incremental reply of up to count entries (0 = all) from lo to hi.
-func replyStreamIncrementally(c *Ctx, s *store.Stream, lo, hi store.StreamID, count int64, rev bool) bool {
-	if s.Len() < OffloadThreshold || count > 0 && count < OffloadThreshold {
+// replyIncrementally tries to start an incremental reply of up to count entries (0 = all) from lo to hi.
+func replyIncrementally(c *command.Ctx, s *store.Stream, lo, hi store.StreamID, count int64, rev bool) bool {
+	if s.Len() < command.OffloadThreshold || count > 0 && count < command.OffloadThreshold {
 		return false
 	}
 	most := estimateEntries(s, lo, hi, math.MaxInt)
 	if count > 0 {
 		most = int(min(int64(most), count))
 	}
-	if most < OffloadThreshold {
+	if most < command.OffloadThreshold {
 		return false
 	}
 	n, from, to := 0, lo, hi
-	return ReplyIncrementally(c, most, s.Len(), func(c *Ctx, it store.Item) (done bool) {
+	return command.ReplyIncrementally(c, most, s.Len(), func(c *command.Ctx, it store.Item) (done bool) {
 		entries := asStream(it).Iter(from, to, rev)
-		for some := 0; some < StepElements && !done; some++ {
+		for some := 0; some < command.StepElements && !done; some++ {
 			if done = !entries.Next(); !done {
-				replyStreamEntry(c, &entries)
+				replyEntry(c, &entries)
 				n++
 				done = int64(n) == count
 			}

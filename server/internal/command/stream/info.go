@@ -1,33 +1,31 @@
-package command
+package stream
 
 import (
-	"fmt"
-	"strings"
-
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
 // infoStream returns the stream in argument 2, or replies with an error and returns nil.
-func infoStream(c *Ctx) *store.Stream {
+func infoStream(c *command.Ctx) *store.Stream {
 	it := c.LookupRead(c.Ref(2))
 	if !it.Exists() {
 		c.Out.Error(resp.ErrNoSuchKey)
 		return nil
 	}
-	if RejectWrongType(c, it, store.TypeStream) {
+	if command.RejectWrongType(c, it, store.TypeStream) {
 		return nil
 	}
 	return asStream(it)
 }
 
 // writeName writes a map key, and returns the writer for its value.
-func writeName(c *Ctx, name string) *resp.Writer {
+func writeName(c *command.Ctx, name string) *resp.Writer {
 	c.Out.BulkString(name)
 	return &c.Out
 }
 
-func replyIntOrNull(c *Ctx, n int64, known bool) {
+func replyIntOrNull(c *command.Ctx, n int64, known bool) {
 	if known {
 		c.Out.Int(n)
 	} else {
@@ -35,8 +33,8 @@ func replyIntOrNull(c *Ctx, n int64, known bool) {
 	}
 }
 
-// streamInfoConsumers implements XINFO CONSUMERS.
-func streamInfoConsumers(c *Ctx) {
+// xinfoConsumers implements XINFO CONSUMERS.
+func xinfoConsumers(c *command.Ctx) {
 	s := infoStream(c)
 	if s == nil {
 		return
@@ -60,8 +58,8 @@ func streamInfoConsumers(c *Ctx) {
 	}
 }
 
-// streamInfoGroups implements XINFO GROUPS.
-func streamInfoGroups(c *Ctx) {
+// xinfoGroups implements XINFO GROUPS.
+func xinfoGroups(c *command.Ctx) {
 	s := infoStream(c)
 	if s == nil {
 		return
@@ -78,7 +76,7 @@ func streamInfoGroups(c *Ctx) {
 	}
 }
 
-func replyGroupProgress(c *Ctx, g *store.StreamGroup) {
+func replyGroupProgress(c *command.Ctx, g *store.StreamGroup) {
 	c.Out.BulkString("entries-read")
 	replyIntOrNull(c, g.Read, g.Read != store.ReadUnknown)
 	lag, known := g.Lag()
@@ -86,8 +84,8 @@ func replyGroupProgress(c *Ctx, g *store.StreamGroup) {
 	replyIntOrNull(c, lag, known)
 }
 
-// streamInfoStream implements XINFO STREAM.
-func streamInfoStream(c *Ctx) {
+// xinfoStream implements XINFO STREAM.
+func xinfoStream(c *command.Ctx) {
 	s := infoStream(c)
 	if s == nil {
 		return
@@ -95,13 +93,13 @@ func streamInfoStream(c *Ctx) {
 	count, full := int64(10), len(c.Args) > 3
 	if full {
 		n := len(c.Args)
-		if n != 4 && n != 6 || !IsWord(c.Args[3], "full") || n == 6 && !IsWord(c.Args[4], "count") {
-			ReplySubcommandSyntax(c)
+		if n != 4 && n != 6 || !command.IsWord(c.Args[3], "full") || n == 6 && !command.IsWord(c.Args[4], "count") {
+			command.ReplySubcommandSyntax(c)
 			return
 		}
 		if n == 6 {
 			var ok bool
-			if count, ok = IntArg(c, 5); !ok {
+			if count, ok = command.IntArg(c, 5); !ok {
 				return
 			}
 			if count < 0 {
@@ -132,7 +130,7 @@ func streamInfoStream(c *Ctx) {
 	}
 	if full {
 		c.Out.BulkString("entries")
-		replyStreamEntries(c, s, store.StreamID{}, store.MaxStreamID, count, false)
+		replyEntries(c, s, store.StreamID{}, store.MaxStreamID, count, false)
 		groupsInFull(c, s, count, extended)
 		return
 	}
@@ -143,7 +141,7 @@ func streamInfoStream(c *Ctx) {
 	}{{"first-entry", false}, {"last-entry", true}} {
 		c.Out.BulkString(end.name)
 		if it := s.Iter(store.StreamID{}, store.MaxStreamID, end.rev); it.Next() {
-			replyStreamEntry(c, &it)
+			replyEntry(c, &it)
 		} else {
 			c.Out.Null()
 		}
@@ -153,26 +151,13 @@ func streamInfoStream(c *Ctx) {
 // showsExtendedInfo reports whether XINFO STREAM includes the fields of Redis 8.6 and 8.8. They stand in the middle of
 // the reply, which breaks scripts and programs that read it by position, and older go-redis fails on any unknown field.
 // So they appear only if they have something to tell, or if the client's library is known to take them.
-func showsExtendedInfo(c *Ctx, s *store.Stream) bool {
+func showsExtendedInfo(c *command.Ctx, s *store.Stream) bool {
 	return c.ExtendedInfo && !c.InScript() || s.UsesIdmp() || s.HasNacked()
-}
-
-// TakesExtendedInfo returns Caller.ExtendedInfo for a library, as CLIENT SETINFO names it.
-func TakesExtendedInfo(lib, version string) bool {
-	switch name, _, _ := strings.Cut(lib, "("); name { // wrappers name themselves in parentheses
-	case "redis-py":
-		return true
-	case "go-redis":
-		var major, minor int
-		_, err := fmt.Sscanf(version, "%d.%d", &major, &minor)
-		return err == nil && (major > 9 || major == 9 && minor >= 23)
-	}
-	return false
 }
 
 const idmpInfoFields = 6
 
-func replyIdmpInfo(c *Ctx, s *store.Stream) {
+func replyIdmpInfo(c *command.Ctx, s *store.Stream) {
 	h := s.Idmp()
 	producers, iids := s.TrackedIIDs(c.Now)
 	writeName(c, "idmp-duration").Int(h.Seconds)
@@ -184,7 +169,7 @@ func replyIdmpInfo(c *Ctx, s *store.Stream) {
 }
 
 // groupsInFull writes the groups for XINFO STREAM FULL, with up to count pending entries each (0 for all).
-func groupsInFull(c *Ctx, s *store.Stream, count int64, extended bool) {
+func groupsInFull(c *command.Ctx, s *store.Stream, count int64, extended bool) {
 	c.Out.BulkString("groups")
 	c.Out.Array(len(s.Groups()))
 	for _, g := range s.Groups() {
@@ -217,7 +202,7 @@ func groupsInFull(c *Ctx, s *store.Stream, count int64, extended bool) {
 }
 
 // pendingInFull writes the pending entries of a group, or of one consumer if of is set.
-func pendingInFull(c *Ctx, g *store.StreamGroup, of *store.StreamConsumer, count int64) {
+func pendingInFull(c *command.Ctx, g *store.StreamGroup, of *store.StreamConsumer, count int64) {
 	at, n := len(c.Out.B), 0
 	p, found := g.NextPending(store.StreamID{}, of)
 	for ; found && (count == 0 || int64(n) < count); n++ {

@@ -1,9 +1,10 @@
-package command
+package stream
 
 import (
 	"bytes"
 	"math"
 
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
@@ -13,20 +14,20 @@ const (
 	errIntervalEnd   = "ERR invalid end ID for the interval"
 )
 
-// streamScratch holds the reusable buffers of stream commands.
-type streamScratch struct {
+// scratch holds the reusable buffers of stream commands.
+type scratch struct {
 	buf  []byte
 	ids  []store.StreamID
 	args [][]byte
 }
 
-func streamScratchOf(c *Ctx) *streamScratch { return ScratchOf[streamScratch](c, store.TypeStream) }
+func scratchOf(c *command.Ctx) *scratch { return command.ScratchOf[scratch](c, store.TypeStream) }
 
-// maxStreamScratch is the largest capacity of a buffer that is kept for reuse.
-const maxStreamScratch = 64 << 10
+// maxScratch is the largest capacity of a buffer that is kept for reuse.
+const maxScratch = 64 << 10
 
-func (s *streamScratch) recycle(buf []byte) {
-	if cap(buf) <= maxStreamScratch {
+func (s *scratch) recycle(buf []byte) {
+	if cap(buf) <= maxScratch {
 		s.buf = buf[:0]
 	}
 }
@@ -34,12 +35,12 @@ func (s *streamScratch) recycle(buf []byte) {
 // maxIDText is how long an id's text may be in bytes.
 const maxIDText = 127
 
-// parseStreamID parses "ms-seq", or "ms" with defaultSeq. Unless strict is set, it also accepts "-" and "+".
-func parseStreamID(arg []byte, defaultSeq uint64, strict bool) (id store.StreamID, ok bool) {
+// parseID parses "ms-seq", or "ms" with defaultSeq. Unless strict is set, it also accepts "-" and "+".
+func parseID(arg []byte, defaultSeq uint64, strict bool) (id store.StreamID, ok bool) {
 	if len(arg) > maxIDText {
 		return id, false
 	}
-	arg = TruncateAtNUL(arg)
+	arg = command.TruncateAtNUL(arg)
 	if len(arg) == 1 && (arg[0] == '-' || arg[0] == '+') {
 		if arg[0] == '+' {
 			id = store.MaxStreamID
@@ -47,22 +48,22 @@ func parseStreamID(arg []byte, defaultSeq uint64, strict bool) (id store.StreamI
 		return id, !strict
 	}
 	ms, seq, hasSeq := bytes.Cut(arg, dash)
-	if id.Ms, ok = streamNumber(ms); !ok {
+	if id.Ms, ok = parseNumber(ms); !ok {
 		return id, false
 	}
 	if !hasSeq {
 		id.Seq = defaultSeq
 		return id, true
 	}
-	id.Seq, ok = streamNumber(seq)
+	id.Seq, ok = parseNumber(seq)
 	return id, ok
 }
 
 var dash = []byte("-")
 
-// streamNumber parses a uint64. Non-canonical input is read like C's strtoull, which allows leading spaces, a sign and
+// parseNumber parses a uint64. Non-canonical input is read like C's strtoull, which allows leading spaces, a sign and
 // leading zeros, and wraps negative numbers.
-func streamNumber(b []byte) (n uint64, ok bool) {
+func parseNumber(b []byte) (n uint64, ok bool) {
 	if len(b) == 0 {
 		return 0, false
 	}
@@ -91,15 +92,15 @@ func streamNumber(b []byte) (n uint64, ok bool) {
 }
 
 // idArg parses argument i as a stream ID, or replies with an error.
-func idArg(c *Ctx, i int) (id store.StreamID, ok bool) {
-	if id, ok = parseStreamID(c.Args[i], 0, true); !ok {
+func idArg(c *command.Ctx, i int) (id store.StreamID, ok bool) {
+	if id, ok = parseID(c.Args[i], 0, true); !ok {
 		c.Out.Error(errStreamID)
 	}
 	return id, ok
 }
 
 // countedIDs returns the arguments that the number in argument i announces, or replies with an error and returns nil.
-func countedIDs(c *Ctx, i int, errNumber, errTooFew string) [][]byte {
+func countedIDs(c *command.Ctx, i int, errNumber, errTooFew string) [][]byte {
 	switch n, ok := store.ParseInt(c.Args[i]); {
 	case !ok || n < 1:
 		c.Out.Error(errNumber)
@@ -112,10 +113,10 @@ func countedIDs(c *Ctx, i int, errNumber, errTooFew string) [][]byte {
 }
 
 // parseIDs parses stream IDs into a scratch slice, or replies with an error.
-func parseIDs(c *Ctx, args [][]byte) (ids []store.StreamID, ok bool) {
-	ids = streamScratchOf(c).ids[:0]
+func parseIDs(c *command.Ctx, args [][]byte) (ids []store.StreamID, ok bool) {
+	ids = scratchOf(c).ids[:0]
 	for _, arg := range args {
-		id, ok := parseStreamID(arg, 0, true)
+		id, ok := parseID(arg, 0, true)
 		if !ok {
 			c.Out.Error(errStreamID)
 			return nil, false
@@ -126,26 +127,26 @@ func parseIDs(c *Ctx, args [][]byte) (ids []store.StreamID, ok bool) {
 	return ids, true
 }
 
-func recycleIDs(c *Ctx, ids []store.StreamID) {
-	if cap(ids) <= maxStreamScratch {
-		streamScratchOf(c).ids = ids[:0]
+func recycleIDs(c *command.Ctx, ids []store.StreamID) {
+	if cap(ids) <= maxScratch {
+		scratchOf(c).ids = ids[:0]
 	}
 }
 
 // boundArg parses argument i as a range bound, or replies with an error. A leading "(" makes it exclusive.
-func boundArg(c *Ctx, i int, defaultSeq uint64) (id store.StreamID, excluded, ok bool) {
+func boundArg(c *command.Ctx, i int, defaultSeq uint64) (id store.StreamID, excluded, ok bool) {
 	arg := c.Args[i]
 	if excluded = len(arg) > 1 && arg[0] == '('; excluded {
 		arg = arg[1:]
 	}
-	if id, ok = parseStreamID(arg, defaultSeq, excluded); !ok {
+	if id, ok = parseID(arg, defaultSeq, excluded); !ok {
 		c.Out.Error(errStreamID)
 	}
 	return id, excluded, ok
 }
 
 // startArg returns argument i as an inclusive range start, or replies with an error.
-func startArg(c *Ctx, i int) (id store.StreamID, ok bool) {
+func startArg(c *command.Ctx, i int) (id store.StreamID, ok bool) {
 	id, excluded, ok := boundArg(c, i, 0)
 	if ok && excluded {
 		if id, ok = id.Next(); !ok {
@@ -156,7 +157,7 @@ func startArg(c *Ctx, i int) (id store.StreamID, ok bool) {
 }
 
 // endArg returns argument i as an inclusive range end, or replies with an error.
-func endArg(c *Ctx, i int) (id store.StreamID, ok bool) {
+func endArg(c *command.Ctx, i int) (id store.StreamID, ok bool) {
 	id, excluded, ok := boundArg(c, i, math.MaxUint64)
 	if ok && excluded {
 		if id, ok = id.Prev(); !ok {
@@ -176,7 +177,7 @@ func asStream(it store.Item) *store.Stream {
 }
 
 // intArgOr is IntArg with a custom error text.
-func intArgOr(c *Ctx, i int, errText string) (int64, bool) {
+func intArgOr(c *command.Ctx, i int, errText string) (int64, bool) {
 	n, ok := store.ParseInt(c.Args[i])
 	if !ok {
 		c.Out.Error(errText)
@@ -185,27 +186,27 @@ func intArgOr(c *Ctx, i int, errText string) (int64, bool) {
 }
 
 // replyNoGroup replies that there is no such group, or no such key.
-func replyNoGroup(c *Ctx, key, group []byte, rest string) {
-	c.Out.Error("NOGROUP No such key '" + CString(key) + "' or consumer group '" + CString(group) + "'" + rest)
+func replyNoGroup(c *command.Ctx, key, group []byte, rest string) {
+	c.Out.Error("NOGROUP No such key '" + command.CString(key) + "' or consumer group '" + command.CString(group) + "'" + rest)
 }
 
 // replyNoGroupInStream replies that an existing stream has no such group.
-func replyNoGroupInStream(c *Ctx, key, group []byte) {
-	c.Out.Error("NOGROUP No such consumer group '" + CString(group) + "' for key name '" + CString(key) + "'")
+func replyNoGroupInStream(c *command.Ctx, key, group []byte) {
+	c.Out.Error("NOGROUP No such consumer group '" + command.CString(group) + "' for key name '" + command.CString(key) + "'")
 }
 
-func writeID(c *Ctx, id store.StreamID) {
+func writeID(c *command.Ctx, id store.StreamID) {
 	var buf [store.StreamIDText]byte
 	c.Out.Bulk(id.Append(buf[:0]))
 }
 
-// replyStreamEntry writes the iterator's current entry.
-func replyStreamEntry(c *Ctx, it *store.StreamIter) {
+// replyEntry writes the iterator's current entry.
+func replyEntry(c *command.Ctx, it *store.StreamIter) {
 	c.Out.Array(2)
 	writeIDAndFields(c, it)
 }
 
-func writeIDAndFields(c *Ctx, it *store.StreamIter) {
+func writeIDAndFields(c *command.Ctx, it *store.StreamIter) {
 	writeID(c, it.ID())
 	c.Out.Array(2 * it.Fields())
 	for range it.Fields() {
@@ -215,16 +216,17 @@ func writeIDAndFields(c *Ctx, it *store.StreamIter) {
 	}
 }
 
-// replyStreamEntries replies with up to count entries from lo to hi. A count of 0 means all.
-func replyStreamEntries(c *Ctx, s *store.Stream, lo, hi store.StreamID, count int64, rev bool) {
+// replyEntries replies with up to count entries from lo to hi. A count of 0 means all.
+func replyEntries(c *command.Ctx, s *store.Stream, lo, hi store.StreamID, count int64, rev bool) {
 	at, n := len(c.Out.B), 0
 	for it := s.Iter(lo, hi, rev); (count == 0 || int64(n) < count) && it.Next(); n++ {
-		replyStreamEntry(c, &it)
+		replyEntry(c, &it)
 	}
 	c.Out.InsertArray(at, n)
 }
 
 var (
+	zero               = []byte("0")
 	xaddName           = []byte("XADD")
 	xtrimName          = []byte("XTRIM")
 	xackName           = []byte("XACK")

@@ -1,9 +1,10 @@
-package command
+package stream
 
 import (
 	"bytes"
 	"math"
 
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -49,13 +50,13 @@ func (o *addArgs) trimsByNode() bool {
 func hasRedis8AddOption(args [][]byte) bool {
 	for i := 2; i < len(args)-1; i++ {
 		switch arg := args[i]; {
-		case IsWord(arg, "maxlen"), IsWord(arg, "minid"), IsWord(arg, "limit"):
+		case command.IsWord(arg, "maxlen"), command.IsWord(arg, "minid"), command.IsWord(arg, "limit"):
 			i++
-			if op := string(TruncateAtNUL(args[i])); op == "~" || op == "=" {
+			if op := string(command.TruncateAtNUL(args[i])); op == "~" || op == "=" {
 				i++
 			}
-		case !IsWord(arg, "nomkstream"):
-			return isRefPolicy(arg) || IsWord(arg, "idmp") || IsWord(arg, "idmpauto")
+		case !command.IsWord(arg, "nomkstream"):
+			return isRefPolicy(arg) || command.IsWord(arg, "idmp") || command.IsWord(arg, "idmpauto")
 		}
 	}
 	return false
@@ -69,29 +70,29 @@ const (
 )
 
 // parseAddArgs parses the options of XADD or, if add is false, XTRIM. It replies with an error on failure.
-func parseAddArgs(c *Ctx, add bool) (o addArgs, ok bool) {
+func parseAddArgs(c *command.Ctx, add bool) (o addArgs, ok bool) {
 	i := 2
 options:
 	for ok = true; ok && i < len(c.Args); i++ {
 		arg, last := c.Args[i], i == len(c.Args)-1
 		switch {
-		case add && string(TruncateAtNUL(arg)) == "*":
+		case add && string(command.TruncateAtNUL(arg)) == "*":
 			o.auto, o.autoSeq = true, true
 			break options
-		case IsWord(arg, "maxlen") && !last, IsWord(arg, "minid") && !last:
+		case command.IsWord(arg, "maxlen") && !last, command.IsWord(arg, "minid") && !last:
 			i, ok = trimArg(c, &o, i)
-		case IsWord(arg, "limit") && !last:
+		case command.IsWord(arg, "limit") && !last:
 			i++
 			o.limited = true
-			o.trim.AtMost, ok = IntWithin(c, i, math.MaxInt64, errLimit)
+			o.trim.AtMost, ok = command.IntWithin(c, i, math.MaxInt64, errLimit)
 		case !o.hasRefs && isRefPolicy(arg):
 			o.trim.Refs, o.hasRefs = parseRefPolicy(arg)
 		case !add:
 			c.Out.Error(resp.ErrSyntax)
 			return o, false
-		case IsWord(arg, "nomkstream"):
+		case command.IsWord(arg, "nomkstream"):
 			o.noMkstream = true
-		case IsWord(arg, "idmpauto") && !last, IsWord(arg, "idmp") && i+2 < len(c.Args):
+		case command.IsWord(arg, "idmpauto") && !last, command.IsWord(arg, "idmp") && i+2 < len(c.Args):
 			i, ok = idmpArg(c, &o, i)
 		default:
 			ok = explicitIDArg(c, &o, i)
@@ -103,14 +104,14 @@ options:
 }
 
 // trimArg parses MAXLEN or MINID at argument i, and returns the position of its last argument.
-func trimArg(c *Ctx, o *addArgs, i int) (end int, ok bool) {
+func trimArg(c *command.Ctx, o *addArgs, i int) (end int, ok bool) {
 	if o.trims {
 		c.Out.Error(errTrimBoth)
 		return i, false
 	}
-	o.trims, o.trim.MinID = true, IsWord(c.Args[i], "minid")
+	o.trims, o.trim.MinID = true, command.IsWord(c.Args[i], "minid")
 	i++
-	if op := string(TruncateAtNUL(c.Args[i])); i+1 < len(c.Args) && (op == "~" || op == "=") {
+	if op := string(command.TruncateAtNUL(c.Args[i])); i+1 < len(c.Args) && (op == "~" || op == "=") {
 		o.trim.Approx = op == "~"
 		o.trim.Nodes = o.trim.Approx && c.Applying() // "~" is exact in an effect: see appendTrim
 		i++
@@ -119,7 +120,7 @@ func trimArg(c *Ctx, o *addArgs, i int) (end int, ok bool) {
 		o.trim.ID, ok = idArg(c, i)
 		return i, ok
 	}
-	if o.trim.MaxLen, ok = IntArg(c, i); ok && o.trim.MaxLen < 0 {
+	if o.trim.MaxLen, ok = command.IntArg(c, i); ok && o.trim.MaxLen < 0 {
 		c.Out.Error(errMaxlen)
 		return i, false
 	}
@@ -128,7 +129,7 @@ func trimArg(c *Ctx, o *addArgs, i int) (end int, ok bool) {
 
 // explicitIDArg parses argument i as the ID of XADD. Only replication streams, also those that an import replays,
 // combine it with IDMP.
-func explicitIDArg(c *Ctx, o *addArgs, i int) (ok bool) {
+func explicitIDArg(c *command.Ctx, o *addArgs, i int) (ok bool) {
 	replicated := c.Applying() || c.Importing() || c.KS.ImportMode()
 	if o.id, o.autoSeq, ok = newID(c, i); ok && o.pid != nil && !replicated {
 		c.Out.Error(errIdmpExplicit)
@@ -138,10 +139,10 @@ func explicitIDArg(c *Ctx, o *addArgs, i int) (ok bool) {
 }
 
 // newID parses argument i as a new entry's ID, or replies with an error. autoSeq is set for "ms-*".
-func newID(c *Ctx, i int) (id store.StreamID, autoSeq, ok bool) {
-	arg := TruncateAtNUL(c.Args[i])
+func newID(c *command.Ctx, i int) (id store.StreamID, autoSeq, ok bool) {
+	arg := command.TruncateAtNUL(c.Args[i])
 	if ms, found := bytes.CutSuffix(arg, []byte("-*")); found && bytes.IndexByte(ms, '-') < 0 && len(c.Args[i]) <= maxIDText {
-		if id.Ms, ok = streamNumber(ms); !ok {
+		if id.Ms, ok = parseNumber(ms); !ok {
 			c.Out.Error(errStreamID)
 		}
 		return id, true, ok
@@ -151,7 +152,7 @@ func newID(c *Ctx, i int) (id store.StreamID, autoSeq, ok bool) {
 }
 
 // trimLimit validates LIMIT, or sets its default for approximate trimming.
-func trimLimit(c *Ctx, o *addArgs, add bool) bool {
+func trimLimit(c *command.Ctx, o *addArgs, add bool) bool {
 	switch {
 	case o.trim.AtMost > 0 && !o.trims:
 		c.Out.Error(errLimitAlone)
@@ -173,8 +174,8 @@ func trimLimit(c *Ctx, o *addArgs, add bool) bool {
 	return false
 }
 
-// streamAdd implements XADD. It replicates the generated ID and the exact result of approximate trimming.
-func streamAdd(c *Ctx) {
+// xadd implements XADD. It replicates the generated ID and the exact result of approximate trimming.
+func xadd(c *command.Ctx) {
 	o, ok := parseAddArgs(c, true)
 	if !ok {
 		return
@@ -189,7 +190,7 @@ func streamAdd(c *Ctx) {
 	}
 	r := c.Ref(1)
 	it := c.LookupWrite(r)
-	if RejectWrongType(c, it, store.TypeStream) {
+	if command.RejectWrongType(c, it, store.TypeStream) {
 		return
 	}
 	s := asStream(it)
@@ -223,37 +224,37 @@ func streamAdd(c *Ctx) {
 }
 
 // addEntry completes an XADD that can no longer fail.
-func addEntry(c *Ctx, r store.Ref, s *store.Stream, id store.StreamID, o *addArgs) {
-	buffers := streamScratchOf(c)
+func addEntry(c *command.Ctx, r store.Ref, s *store.Stream, id store.StreamID, o *addArgs) {
+	buffers := scratchOf(c)
 	buffers.recycle(s.Append(id, c.Args[o.idAt+1:], buffers.buf))
 	if o.pid != nil {
 		s.RecordIID(o.pid, o.iid, id)
 	}
-	Notify(c, store.EventStream, "xadd", r)
+	command.Notify(c, store.EventStream, "xadd", r)
 	var trimmed store.Trimmed
 	if o.trims {
 		if trimmed = s.Trim(&o.trim); trimmed.Removed > 0 {
-			Notify(c, store.EventStream, "xtrim", r)
+			command.Notify(c, store.EventStream, "xtrim", r)
 		}
 	}
 	s.SyncUsage(r)
-	SignalKey(c, r)
+	command.SignalKey(c, r)
 	writeID(c, id)
 	emitAdded(c, r, id, o, trimmed)
 }
 
 // newStream creates an empty stream at a missing key.
-func newStream(c *Ctx, r store.Ref, it store.Item) *store.Stream {
+func newStream(c *command.Ctx, r store.Ref, it store.Item) *store.Stream {
 	s := c.KS.NewStream(r.Slot)
 	it = c.KS.SetObject(r, it, s, 0, c.Now)
 	s.MarkAccounted()
 	applyIdmpSettings(c, r, it)
-	NotifyNew(c, r)
+	command.NotifyNew(c, r)
 	return s
 }
 
 // chooseID returns the new entry's ID, or an error reply.
-func chooseID(c *Ctx, o *addArgs, last store.StreamID) (id store.StreamID, errText string) {
+func chooseID(c *command.Ctx, o *addArgs, last store.StreamID) (id store.StreamID, errText string) {
 	id = o.id
 	switch {
 	case last == store.MaxStreamID:
@@ -284,15 +285,15 @@ func tooLarge(pairs [][]byte) bool {
 }
 
 // emitAdded replicates an XADD, verbatim if it is deterministic.
-func emitAdded(c *Ctx, r store.Ref, id store.StreamID, o *addArgs, trimmed store.Trimmed) {
+func emitAdded(c *command.Ctx, r store.Ref, id store.StreamID, o *addArgs, trimmed store.Trimmed) {
 	if !o.autoSeq && !o.trimsByNode() {
-		MarkChanged(c)
+		command.MarkChanged(c)
 		return
 	}
 	if !c.KS.HasSink() || c.Applying() {
 		return
 	}
-	args := append(streamScratchOf(c).args[:0], xaddName, r.Key())
+	args := append(scratchOf(c).args[:0], xaddName, r.Key())
 	var text, bound [store.StreamIDText]byte
 	if o.trims && !o.trimsByNode() {
 		args = append(args, c.Args[2:o.idAt]...)
@@ -311,10 +312,10 @@ func emitAdded(c *Ctx, r store.Ref, id store.StreamID, o *addArgs, trimmed store
 }
 
 // recycleArgs clears args and keeps the slice for reuse.
-func recycleArgs(c *Ctx, args [][]byte) {
+func recycleArgs(c *command.Ctx, args [][]byte) {
 	clear(args)
-	if cap(args) <= MaxScratchLen {
-		streamScratchOf(c).args = args[:0]
+	if cap(args) <= command.MaxScratchLen {
+		scratchOf(c).args = args[:0]
 	}
 }
 
@@ -331,17 +332,17 @@ func appendTrim(args [][]byte, refs store.RefPolicy, trimmed store.Trimmed, buf 
 }
 
 // streamToChange looks up argument 1 for writing, or replies with WRONGTYPE. s is nil if the key does not exist.
-func streamToChange(c *Ctx) (s *store.Stream, r store.Ref, ok bool) {
+func streamToChange(c *command.Ctx) (s *store.Stream, r store.Ref, ok bool) {
 	r = c.Ref(1)
 	it := c.LookupWrite(r)
-	if RejectWrongType(c, it, store.TypeStream) {
+	if command.RejectWrongType(c, it, store.TypeStream) {
 		return nil, r, false
 	}
 	return asStream(it), r, true
 }
 
 // existingStream is streamToChange for a key that must exist. It returns nil after an error reply.
-func existingStream(c *Ctx) (*store.Stream, store.Ref) {
+func existingStream(c *command.Ctx) (*store.Stream, store.Ref) {
 	s, r, ok := streamToChange(c)
 	if ok && s == nil {
 		c.Out.Error(resp.ErrNoSuchKey)
@@ -349,8 +350,8 @@ func existingStream(c *Ctx) (*store.Stream, store.Ref) {
 	return s, r
 }
 
-// streamTrim implements XTRIM.
-func streamTrim(c *Ctx) {
+// xtrim implements XTRIM.
+func xtrim(c *command.Ctx) {
 	o, ok := parseAddArgs(c, false)
 	if !ok {
 		return
@@ -366,23 +367,23 @@ func streamTrim(c *Ctx) {
 	trimmed := s.Trim(&o.trim)
 	s.SyncUsage(r)
 	if trimmed.Removed > 0 {
-		Notify(c, store.EventStream, "xtrim", r)
+		command.Notify(c, store.EventStream, "xtrim", r)
 	}
 	c.Out.Int(trimmed.Removed)
 	switch {
 	case !trimmed.Changed:
 	case o.trimsByNode():
-		args := append(streamScratchOf(c).args[:0], xtrimName, r.Key())
+		args := append(scratchOf(c).args[:0], xtrimName, r.Key())
 		args = appendTrim(args, o.trim.Refs, trimmed, nil)
 		c.ReplicateAs(r.Slot, r.DB, args...)
 		recycleArgs(c, args)
 	default:
-		MarkChanged(c)
+		command.MarkChanged(c)
 	}
 }
 
-// streamSetid implements XSETID.
-func streamSetid(c *Ctx) {
+// xsetid implements XSETID.
+func xsetid(c *command.Ctx) {
 	id, ok := idArg(c, 2)
 	if !ok {
 		return
@@ -390,15 +391,15 @@ func streamSetid(c *Ctx) {
 	added, maxDeleted := int64(-1), store.StreamID{}
 	for i := 3; i < len(c.Args); i += 2 {
 		switch arg, last := c.Args[i], i == len(c.Args)-1; {
-		case IsWord(arg, "entriesadded") && !last:
-			if added, ok = IntArg(c, i+1); !ok {
+		case command.IsWord(arg, "entriesadded") && !last:
+			if added, ok = command.IntArg(c, i+1); !ok {
 				return
 			}
 			if added < 0 {
 				c.Out.Error(errAddedSign)
 				return
 			}
-		case IsWord(arg, "maxdeletedid") && !last:
+		case command.IsWord(arg, "maxdeletedid") && !last:
 			if maxDeleted, ok = idArg(c, i+1); !ok {
 				return
 			}
@@ -425,8 +426,8 @@ func streamSetid(c *Ctx) {
 		c.Out.Error(errSetidAdded)
 	default:
 		s.SetID(id, added, maxDeleted)
-		MarkChanged(c)
-		Notify(c, store.EventStream, "xsetid", r)
+		command.MarkChanged(c)
+		command.Notify(c, store.EventStream, "xsetid", r)
 		c.Out.OK()
 	}
 }
@@ -434,14 +435,14 @@ func streamSetid(c *Ctx) {
 // mayTrimRecent reports whether an XADD may trim entries of its own batch. A field may count as an option.
 func mayTrimRecent(args [][]byte, _ store.Item) bool {
 	for rest := args[2:]; len(rest) > 2; rest = rest[1:] {
-		if IsWord(rest[0], "maxlen") {
+		if command.IsWord(rest[0], "maxlen") {
 			n, ok := store.ParseInt(rest[1])
 			if !ok { // the length follows "~" or "="
 				n, _ = store.ParseInt(rest[2])
 			}
-			return n < MaxBatchMembers
+			return n < command.MaxBatchMembers
 		}
-		if IsWord(rest[0], "minid") {
+		if command.IsWord(rest[0], "minid") {
 			return true
 		}
 	}

@@ -1,4 +1,4 @@
-package command
+package stream
 
 import (
 	"cmp"
@@ -9,6 +9,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/ringcache/ringcache/internal/feature"
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -40,13 +41,13 @@ var (
 )
 
 // idmpArg parses IDMP or IDMPAUTO at argument i, and returns the position of its last argument.
-func idmpArg(c *Ctx, o *addArgs, i int) (end int, ok bool) {
+func idmpArg(c *command.Ctx, o *addArgs, i int) (end int, ok bool) {
 	switch {
 	case o.pid != nil:
 		c.Out.Error(errIdmpTwice)
 	case len(c.Args[i+1]) == 0:
-		c.Out.Error("ERR syntax error, " + Upper(CString(c.Args[i])) + " requires a non-empty producer ID")
-	case IsWord(c.Args[i], "idmpauto"):
+		c.Out.Error("ERR syntax error, " + command.Upper(command.CString(c.Args[i])) + " requires a non-empty producer ID")
+	case command.IsWord(c.Args[i], "idmpauto"):
 		o.pid = c.Args[i+1]
 		return i + 1, true
 	case len(c.Args[i+2]) == 0:
@@ -79,7 +80,7 @@ func contentIID(pairs [][]byte) []byte {
 }
 
 // expireIIDs removes expired IIDs, among them all of the producer pid, which may be nil.
-func expireIIDs(c *Ctx, r store.Ref, s *store.Stream, pid []byte) {
+func expireIIDs(c *command.Ctx, r store.Ref, s *store.Stream, pid []byte) {
 	if !c.Applying() && s.ExpireIIDs(pid, c.Now) {
 		s.SyncUsage(r)
 		c.Emit(r.Slot, r.DB, xcfgsetName, r.Key(), iidExpireName, pid, c.FormatInt(c.Now))
@@ -88,7 +89,7 @@ func expireIIDs(c *Ctx, r store.Ref, s *store.Stream, pid []byte) {
 
 // replyDuplicate answers an XADD whose IID is known with the ID of the earlier entry, and reports whether it did. A
 // call with an explicit ID replays another server's decision, and is never a duplicate.
-func replyDuplicate(c *Ctx, r store.Ref, s *store.Stream, o *addArgs) bool {
+func replyDuplicate(c *command.Ctx, r store.Ref, s *store.Stream, o *addArgs) bool {
 	if o.pid == nil || !o.auto {
 		return false
 	}
@@ -103,17 +104,17 @@ func replyDuplicate(c *Ctx, r store.Ref, s *store.Stream, o *addArgs) bool {
 
 // applyIdmpSettings configures a new stream from the settings, once all nodes can hold that state. Replicas may have
 // other settings at this moment, so they get the empty stream by value.
-func applyIdmpSettings(c *Ctx, r store.Ref, it store.Item) {
+func applyIdmpSettings(c *command.Ctx, r store.Ref, it store.Item) {
 	config := c.KS.Thresholds().StreamIdmp
 	if config == store.DefaultIdmp || c.Applying() || c.Node != nil && c.Node.Level() < feature.Redis8 {
 		return
 	}
 	asStream(it).ConfigureIdmp(config)
-	EmitRestore(c, r, it)
+	command.EmitRestore(c, r, it)
 }
 
-// streamCfgset implements XCFGSET.
-func streamCfgset(c *Ctx) {
+// xcfgset implements XCFGSET.
+func xcfgset(c *command.Ctx) {
 	s, r := existingStream(c)
 	switch {
 	case s == nil:
@@ -121,9 +122,9 @@ func streamCfgset(c *Ctx) {
 	case len(c.Args) == 2:
 		c.Out.Error(errCfgsetEmpty)
 		return
-	case c.Applying() && IsWord(c.Args[2], "duplicate"):
+	case c.Applying() && command.IsWord(c.Args[2], "duplicate"):
 		s.CountDuplicate()
-	case c.Applying() && IsWord(c.Args[2], "expire") && len(c.Args) == 5:
+	case c.Applying() && command.IsWord(c.Args[2], "expire") && len(c.Args) == 5:
 		now, _ := store.ParseInt(c.Args[4])
 		s.ExpireIIDs(c.Args[3], now)
 	default:
@@ -132,7 +133,7 @@ func streamCfgset(c *Ctx) {
 			return
 		}
 		if s.ConfigureIdmp(config) {
-			MarkChanged(c)
+			command.MarkChanged(c)
 		}
 	}
 	s.SyncUsage(r)
@@ -140,12 +141,12 @@ func streamCfgset(c *Ctx) {
 }
 
 // parseIdmpConfig returns old with the options of XCFGSET applied, or replies with an error.
-func parseIdmpConfig(c *Ctx, old store.IdmpConfig) (config store.IdmpConfig, ok bool) {
+func parseIdmpConfig(c *command.Ctx, old store.IdmpConfig) (config store.IdmpConfig, ok bool) {
 	for i := 2; i < len(c.Args); i += 2 {
 		switch arg, more := c.Args[i], i+1 < len(c.Args); {
-		case IsWord(arg, "idmp-duration") && more:
+		case command.IsWord(arg, "idmp-duration") && more:
 			ok = idmpLimitArg(c, i, &config.Seconds, store.MaxIdmpSeconds, "seconds")
-		case IsWord(arg, "idmp-maxsize") && more:
+		case command.IsWord(arg, "idmp-maxsize") && more:
 			ok = idmpLimitArg(c, i, &config.Size, store.MaxIdmpSize, "entries")
 		default:
 			c.Out.Error(resp.ErrSyntax)
@@ -159,21 +160,21 @@ func parseIdmpConfig(c *Ctx, old store.IdmpConfig) (config store.IdmpConfig, ok 
 }
 
 // idmpLimitArg parses the option at argument i into to, which must still be 0, or replies with an error.
-func idmpLimitArg(c *Ctx, i int, to *int64, most int64, unit string) (ok bool) {
-	name := Upper(CString(c.Args[i]))
+func idmpLimitArg(c *command.Ctx, i int, to *int64, most int64, unit string) (ok bool) {
+	name := command.Upper(command.CString(c.Args[i]))
 	if *to != 0 {
 		c.Out.Error("ERR " + name + " specified multiple times")
 		return false
 	}
-	if *to, ok = IntArg(c, i+1); ok && (*to < 1 || *to > most) {
+	if *to, ok = command.IntArg(c, i+1); ok && (*to < 1 || *to > most) {
 		c.Out.Error(fmt.Sprintf("ERR %s must be between 1 and %d %s", name, most, unit))
 		return false
 	}
 	return ok
 }
 
-// streamIdmprecord implements XIDMPRECORD.
-func streamIdmprecord(c *Ctx) {
+// xidmprecord implements XIDMPRECORD.
+func xidmprecord(c *command.Ctx) {
 	pid, iid := c.Args[2], c.Args[3]
 	id, ok := idArg(c, 4)
 	switch {
@@ -198,7 +199,7 @@ func streamIdmprecord(c *Ctx) {
 	if was, known := s.LookupIID(pid, iid); !known {
 		s.RecordIID(pid, iid, id)
 		s.SyncUsage(r)
-		MarkChanged(c)
+		command.MarkChanged(c)
 	} else if was != id {
 		c.Out.Error(errRecordOther)
 		return

@@ -1,8 +1,9 @@
-package command
+package stream
 
 import (
 	"math"
 
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
@@ -16,7 +17,7 @@ const (
 )
 
 // claimArg parses argument i as the value of CLAIM, or replies with an error.
-func claimArg(c *Ctx, o *readArgs, i int) bool {
+func claimArg(c *command.Ctx, o *readArgs, i int) bool {
 	switch n, isInt := store.ParseInt(c.Args[i]); {
 	case !o.ofGroup:
 		c.Out.Error(errReadClaim)
@@ -35,7 +36,7 @@ func claimArg(c *Ctx, o *readArgs, i int) bool {
 func hasClaim(args [][]byte) bool { return readOptionAt(args, "claim") > 0 }
 
 // idleEntries returns the pending entries that the call claims.
-func idleEntries(c *Ctx, g *store.StreamGroup, o *readArgs) (idle []store.PendingEntry) {
+func idleEntries(c *command.Ctx, g *store.StreamGroup, o *readArgs) (idle []store.PendingEntry) {
 	if !o.claims {
 		return nil
 	}
@@ -51,7 +52,7 @@ func idleEntries(c *Ctx, g *store.StreamGroup, o *readArgs) (idle []store.Pendin
 }
 
 // replyDelivery writes an entry with its idle time and its number of earlier deliveries.
-func replyDelivery(c *Ctx, it *store.StreamIter, idle, count int64) {
+func replyDelivery(c *command.Ctx, it *store.StreamIter, idle, count int64) {
 	c.Out.Array(4)
 	writeIDAndFields(c, it)
 	c.Out.Int(idle)
@@ -59,7 +60,7 @@ func replyDelivery(c *Ctx, it *store.StreamIter, idle, count int64) {
 }
 
 // nextClaimTime returns when a call that has found nothing can claim an entry (Unix milliseconds), or 0 for never.
-func nextClaimTime(c *Ctx, o *readArgs) (at int64) {
+func nextClaimTime(c *command.Ctx, o *readArgs) (at int64) {
 	for i := o.keyAt; o.claims && i < o.keyAt+o.keys; i++ {
 		r := c.Ref(i)
 		s := asStream(c.LookupWrite(r))
@@ -75,8 +76,8 @@ func nextClaimTime(c *Ctx, o *readArgs) (at int64) {
 }
 
 // signalClaimers retries the readers that may be blocked with CLAIM, which have built the group's idle index.
-func signalClaimers(c *Ctx, r store.Ref, g *store.StreamGroup) {
+func signalClaimers(c *command.Ctx, r store.Ref, g *store.StreamGroup) {
 	if g.HasIdleIndex() {
-		SignalKey(c, r)
+		command.SignalKey(c, r)
 	}
 }

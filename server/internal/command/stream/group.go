@@ -1,8 +1,9 @@
-package command
+package stream
 
 import (
 	"math"
 
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -20,15 +21,15 @@ type groupArgs struct {
 	read     int64
 }
 
-func parseGroupArgs(c *Ctx, create bool) (o groupArgs, ok bool) {
+func parseGroupArgs(c *command.Ctx, create bool) (o groupArgs, ok bool) {
 	o.read = store.ReadUnknown
 	for i := 5; i < len(c.Args); i++ {
 		switch {
-		case create && IsWord(c.Args[i], "mkstream"):
+		case create && command.IsWord(c.Args[i], "mkstream"):
 			o.mkstream = true
-		case IsWord(c.Args[i], "entriesread") && i+1 < len(c.Args):
+		case command.IsWord(c.Args[i], "entriesread") && i+1 < len(c.Args):
 			i++
-			if o.read, ok = IntArg(c, i); !ok {
+			if o.read, ok = command.IntArg(c, i); !ok {
 				return o, false
 			}
 			if o.read < store.ReadUnknown && c.Applying() {
@@ -39,7 +40,7 @@ func parseGroupArgs(c *Ctx, create bool) (o groupArgs, ok bool) {
 				return o, false
 			}
 		default:
-			ReplySubcommandSyntax(c)
+			command.ReplySubcommandSyntax(c)
 			return o, false
 		}
 	}
@@ -47,9 +48,9 @@ func parseGroupArgs(c *Ctx, create bool) (o groupArgs, ok bool) {
 }
 
 // groupKey returns the stream in argument 2, or replies with an error. A missing key is an error only if needed is set.
-func groupKey(c *Ctx, needed bool) (it store.Item, s *store.Stream, ok bool) {
+func groupKey(c *command.Ctx, needed bool) (it store.Item, s *store.Stream, ok bool) {
 	it = c.LookupWrite(c.Ref(2))
-	if RejectWrongType(c, it, store.TypeStream) {
+	if command.RejectWrongType(c, it, store.TypeStream) {
 		return it, nil, false
 	}
 	if s = asStream(it); s == nil && needed {
@@ -60,7 +61,7 @@ func groupKey(c *Ctx, needed bool) (it store.Item, s *store.Stream, ok bool) {
 }
 
 // groupNamed returns the stream in argument 2 and the group in argument 3, or replies with an error.
-func groupNamed(c *Ctx) (s *store.Stream, g *store.StreamGroup, ok bool) {
+func groupNamed(c *command.Ctx) (s *store.Stream, g *store.StreamGroup, ok bool) {
 	_, s, ok = groupKey(c, true)
 	if !ok {
 		return nil, nil, false
@@ -72,8 +73,8 @@ func groupNamed(c *Ctx) (s *store.Stream, g *store.StreamGroup, ok bool) {
 	return s, g, true
 }
 
-// streamGroupCreate implements XGROUP CREATE.
-func streamGroupCreate(c *Ctx) {
+// xgroupCreate implements XGROUP CREATE.
+func xgroupCreate(c *command.Ctx) {
 	o, ok := parseGroupArgs(c, true)
 	if !ok {
 		return
@@ -84,11 +85,11 @@ func streamGroupCreate(c *Ctx) {
 	}
 	const most = 8 // more arguments could only repeat options
 	if len(c.Args) > most {
-		ReplySubcommandSyntax(c)
+		command.ReplySubcommandSyntax(c)
 		return
 	}
 	var id store.StreamID
-	if string(TruncateAtNUL(c.Args[4])) != "$" {
+	if string(command.TruncateAtNUL(c.Args[4])) != "$" {
 		if id, ok = idArg(c, 4); !ok {
 			return
 		}
@@ -106,15 +107,15 @@ func streamGroupCreate(c *Ctx) {
 	g := s.AddGroup(c.Args[3], id, o.read)
 	s.SyncUsage(r)
 	finishGroupChange(c, s, g)
-	Notify(c, store.EventStream, "xgroup-create", r)
+	command.Notify(c, store.EventStream, "xgroup-create", r)
 	c.Out.OK()
 }
 
 // finishGroupChange limits ENTRIESREAD to the entries ever added, and replicates the command. The limit is an effect
 // of its own, because older nodes do not apply it.
-func finishGroupChange(c *Ctx, s *store.Stream, g *store.StreamGroup) {
+func finishGroupChange(c *command.Ctx, s *store.Stream, g *store.StreamGroup) {
 	if c.Applying() || g.Read == store.ReadUnknown || uint64(g.Read) <= s.Added() {
-		MarkChanged(c)
+		command.MarkChanged(c)
 		return
 	}
 	g.Read = int64(s.Added())
@@ -123,8 +124,8 @@ func finishGroupChange(c *Ctx, s *store.Stream, g *store.StreamGroup) {
 	emitGroup(c, r, g)
 }
 
-// streamGroupSetid implements XGROUP SETID.
-func streamGroupSetid(c *Ctx) {
+// xgroupSetid implements XGROUP SETID.
+func xgroupSetid(c *command.Ctx) {
 	o, ok := parseGroupArgs(c, false)
 	if !ok {
 		return
@@ -134,24 +135,24 @@ func streamGroupSetid(c *Ctx) {
 		return
 	}
 	if n := len(c.Args); n != 5 && n != 7 {
-		ReplySubcommandSyntax(c)
+		command.ReplySubcommandSyntax(c)
 		return
 	}
 	id := s.LastID()
-	if string(TruncateAtNUL(c.Args[4])) != "$" {
-		if id, ok = parseStreamID(c.Args[4], 0, false); !ok {
+	if string(command.TruncateAtNUL(c.Args[4])) != "$" {
+		if id, ok = parseID(c.Args[4], 0, false); !ok {
 			c.Out.Error(errStreamID)
 			return
 		}
 	}
 	g.Last, g.Read = id, o.read
 	finishGroupChange(c, s, g)
-	Notify(c, store.EventStream, "xgroup-setid", c.Ref(2))
+	command.Notify(c, store.EventStream, "xgroup-setid", c.Ref(2))
 	c.Out.OK()
 }
 
-// streamGroupDestroy implements XGROUP DESTROY.
-func streamGroupDestroy(c *Ctx) {
+// xgroupDestroy implements XGROUP DESTROY.
+func xgroupDestroy(c *command.Ctx) {
 	_, s, ok := groupKey(c, true)
 	if !ok {
 		return
@@ -163,14 +164,14 @@ func streamGroupDestroy(c *Ctx) {
 	}
 	s.DeleteGroup(g)
 	s.SyncUsage(c.Ref(2))
-	SignalKey(c, c.Ref(2)) // unblock the group's readers with an error
-	MarkChanged(c)
-	Notify(c, store.EventStream, "xgroup-destroy", c.Ref(2))
+	command.SignalKey(c, c.Ref(2)) // unblock the group's readers with an error
+	command.MarkChanged(c)
+	command.Notify(c, store.EventStream, "xgroup-destroy", c.Ref(2))
 	c.Out.Int(1)
 }
 
-// streamGroupCreateconsumer implements XGROUP CREATECONSUMER.
-func streamGroupCreateconsumer(c *Ctx) {
+// xgroupCreateconsumer implements XGROUP CREATECONSUMER.
+func xgroupCreateconsumer(c *command.Ctx) {
 	s, g, ok := groupNamed(c)
 	if !ok {
 		return
@@ -181,13 +182,13 @@ func streamGroupCreateconsumer(c *Ctx) {
 	}
 	g.AddConsumer(c.Args[4], c.Now)
 	s.SyncUsage(c.Ref(2))
-	MarkChanged(c)
-	Notify(c, store.EventStream, "xgroup-createconsumer", c.Ref(2))
+	command.MarkChanged(c)
+	command.Notify(c, store.EventStream, "xgroup-createconsumer", c.Ref(2))
 	c.Out.Int(1)
 }
 
-// streamGroupDelconsumer implements XGROUP DELCONSUMER.
-func streamGroupDelconsumer(c *Ctx) {
+// xgroupDelconsumer implements XGROUP DELCONSUMER.
+func xgroupDelconsumer(c *command.Ctx) {
 	s, g, ok := groupNamed(c)
 	if !ok {
 		return
@@ -200,8 +201,8 @@ func streamGroupDelconsumer(c *Ctx) {
 	c.Out.Int(int64(consumer.Pending()))
 	g.DeleteConsumer(consumer)
 	s.SyncUsage(c.Ref(2))
-	MarkChanged(c)
-	Notify(c, store.EventStream, "xgroup-delconsumer", c.Ref(2))
+	command.MarkChanged(c)
+	command.Notify(c, store.EventStream, "xgroup-delconsumer", c.Ref(2))
 }
 
 type pendingArgs struct {
@@ -211,10 +212,10 @@ type pendingArgs struct {
 	consumer []byte // nil for all consumers
 }
 
-func parsePendingArgs(c *Ctx) (o pendingArgs, ok bool) {
+func parsePendingArgs(c *command.Ctx) (o pendingArgs, ok bool) {
 	at := 3
-	if IsWord(c.Args[at], "idle") {
-		if o.minIdle, ok = IntArg(c, at+1); !ok {
+	if command.IsWord(c.Args[at], "idle") {
+		if o.minIdle, ok = command.IntArg(c, at+1); !ok {
 			return o, false
 		}
 		if at += 2; len(c.Args) < at+3 {
@@ -222,7 +223,7 @@ func parsePendingArgs(c *Ctx) (o pendingArgs, ok bool) {
 			return o, false
 		}
 	}
-	if o.count, ok = IntArg(c, at+2); !ok {
+	if o.count, ok = command.IntArg(c, at+2); !ok {
 		return o, false
 	}
 	if o.from, ok = startArg(c, at); !ok {
@@ -237,8 +238,8 @@ func parsePendingArgs(c *Ctx) (o pendingArgs, ok bool) {
 	return o, true
 }
 
-// streamPending implements XPENDING.
-func streamPending(c *Ctx) {
+// xpending implements XPENDING.
+func xpending(c *command.Ctx) {
 	summary := len(c.Args) == 3
 	if n := len(c.Args); !summary && (n < 6 || n > 9) {
 		c.Out.Error(resp.ErrSyntax)
@@ -261,7 +262,7 @@ func streamPending(c *Ctx) {
 	}
 }
 
-func pendingSummary(c *Ctx, g *store.StreamGroup) {
+func pendingSummary(c *command.Ctx, g *store.StreamGroup) {
 	c.Out.Array(4)
 	c.Out.Int(int64(g.Pending()))
 	if g.Pending() == 0 {
@@ -285,7 +286,7 @@ func pendingSummary(c *Ctx, g *store.StreamGroup) {
 	c.Out.InsertArray(at, n)
 }
 
-func pendingEntries(c *Ctx, g *store.StreamGroup, o *pendingArgs) {
+func pendingEntries(c *command.Ctx, g *store.StreamGroup, o *pendingArgs) {
 	var of *store.StreamConsumer
 	if o.consumer != nil {
 		if of = g.Consumer(o.consumer); of == nil {

@@ -1,10 +1,11 @@
-package command
+package stream
 
 import (
 	"bytes"
 	"slices"
 	"strconv"
 
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -35,27 +36,27 @@ type readArgs struct {
 	keyAt, keys     int   // position of the first key, and their number; as many ids follow them
 }
 
-func parseReadArgs(c *Ctx, ofGroup bool) (o readArgs, ok bool) {
+func parseReadArgs(c *command.Ctx, ofGroup bool) (o readArgs, ok bool) {
 	o.ofGroup = ofGroup
 	ok = true
 	for i := 1; ok && i < len(c.Args) && o.keyAt == 0; i++ {
 		arg, more := c.Args[i], len(c.Args)-i-1
 		switch {
-		case IsWord(arg, "block") && more > 0 && c.InScript():
+		case command.IsWord(arg, "block") && more > 0 && c.InScript():
 			c.Out.Error(errNoBlock(c.Args[0]))
 			return o, false
-		case IsWord(arg, "block") && more > 0:
+		case command.IsWord(arg, "block") && more > 0:
 			i++
 			o.blocks = true
-			o.millis, ok = TimeoutArg(c, i)
-		case IsWord(arg, "claim") && more > 0:
+			o.millis, ok = command.TimeoutArg(c, i)
+		case command.IsWord(arg, "claim") && more > 0:
 			i++
 			ok = claimArg(c, &o, i)
-		case IsWord(arg, "count") && more > 0:
+		case command.IsWord(arg, "count") && more > 0:
 			i++
-			o.count, ok = IntArg(c, i)
+			o.count, ok = command.IntArg(c, i)
 			o.count = max(o.count, 0)
-		case IsWord(arg, "streams") && more > 0:
+		case command.IsWord(arg, "streams") && more > 0:
 			if more%2 != 0 {
 				if ofGroup {
 					c.Out.Error(errGroupUnbalanced)
@@ -65,14 +66,14 @@ func parseReadArgs(c *Ctx, ofGroup bool) (o readArgs, ok bool) {
 				return o, false
 			}
 			o.keyAt, o.keys = i+1, more/2
-		case IsWord(arg, "group") && more > 1:
+		case command.IsWord(arg, "group") && more > 1:
 			if !ofGroup {
 				c.Out.Error(errReadGroupOption)
 				return o, false
 			}
 			o.group, o.consumer = c.Args[i+1], c.Args[i+2]
 			i += 2
-		case IsWord(arg, "noack"):
+		case command.IsWord(arg, "noack"):
 			if !ofGroup {
 				c.Out.Error(errReadNoack)
 				return o, false
@@ -96,12 +97,12 @@ func parseReadArgs(c *Ctx, ofGroup bool) (o readArgs, ok bool) {
 }
 
 // readIDs resolves the ID after which each stream is read, or replies with an error. MaxStreamID stands for ">".
-func readIDs(c *Ctx, o *readArgs) (ids []store.StreamID, ok bool) {
-	ids = streamScratchOf(c).ids[:0]
+func readIDs(c *command.Ctx, o *readArgs) (ids []store.StreamID, ok bool) {
+	ids = scratchOf(c).ids[:0]
 	for i := o.keyAt; i < o.keyAt+o.keys; i++ {
 		r := c.Ref(i)
 		it := c.LookupRead(r)
-		if RejectWrongType(c, it, store.TypeStream) {
+		if command.RejectWrongType(c, it, store.TypeStream) {
 			return nil, false
 		}
 		s := asStream(it)
@@ -119,8 +120,8 @@ func readIDs(c *Ctx, o *readArgs) (ids []store.StreamID, ok bool) {
 	return ids, true
 }
 
-func readID(c *Ctx, o *readArgs, i int, s *store.Stream) (id store.StreamID, ok bool) {
-	switch arg := TruncateAtNUL(c.Args[i]); {
+func readID(c *command.Ctx, o *readArgs, i int, s *store.Stream) (id store.StreamID, ok bool) {
+	switch arg := command.TruncateAtNUL(c.Args[i]); {
 	case bytes.Equal(arg, []byte("$")):
 		if o.ofGroup {
 			c.Out.Error(errReadDollar)
@@ -147,7 +148,7 @@ func readID(c *Ctx, o *readArgs, i int, s *store.Stream) (id store.StreamID, ok 
 }
 
 // isLastEntryID reports whether an id of XREAD is "+", which asks for the last entry of a stream.
-func isLastEntryID(arg []byte) bool { return string(TruncateAtNUL(arg)) == "+" }
+func isLastEntryID(arg []byte) bool { return string(command.TruncateAtNUL(arg)) == "+" }
 
 // beforeLastEntry returns the id after which s has only its last entry, or 0-0 if s is nil or empty.
 func beforeLastEntry(s *store.Stream) (id store.StreamID) {
@@ -160,14 +161,14 @@ func beforeLastEntry(s *store.Stream) (id store.StreamID) {
 	return id
 }
 
-// streamRead implements XREAD.
-func streamRead(c *Ctx) { readStreams(c, false) }
+// xread implements XREAD.
+func xread(c *command.Ctx) { readStreams(c, false) }
 
-// streamReadgroup implements XREADGROUP.
-func streamReadgroup(c *Ctx) { readStreams(c, true) }
+// xreadgroup implements XREADGROUP.
+func xreadgroup(c *command.Ctx) { readStreams(c, true) }
 
 // readStreams implements XREAD and XREADGROUP.
-func readStreams(c *Ctx, ofGroup bool) {
+func readStreams(c *command.Ctx, ofGroup bool) {
 	o, ok := parseReadArgs(c, ofGroup)
 	if !ok {
 		return
@@ -177,7 +178,7 @@ func readStreams(c *Ctx, ofGroup bool) {
 		return
 	}
 	at, served := len(c.Out.B), 0
-	guard := NewRepeatGuard(c)
+	guard := command.NewRepeatGuard(c)
 	// Check for repeats now, because deliveries cannot be undone once the reply is long.
 	if ofGroup && slices.Contains(ids, store.MaxStreamID) {
 		if o.keys > 2 && rejectRepeatedHistories(c, &o, ids, &guard) {
@@ -189,7 +190,7 @@ func readStreams(c *Ctx, ofGroup bool) {
 		return
 	}
 	for i, id := range ids {
-		if ofGroup && o.blocks && id == store.MaxStreamID && MustQueue(c, c.Ref(o.keyAt+i)) {
+		if ofGroup && o.blocks && id == store.MaxStreamID && command.MustQueue(c, c.Ref(o.keyAt+i)) {
 			continue // new entries go to earlier waiters first
 		}
 		if serveStream(c, &o, o.keyAt+i, id) {
@@ -215,7 +216,7 @@ func readStreams(c *Ctx, ofGroup bool) {
 }
 
 // serveStream writes the entries that follow after in the stream in argument i, and reports whether it wrote anything.
-func serveStream(c *Ctx, o *readArgs, i int, after store.StreamID) bool {
+func serveStream(c *command.Ctx, o *readArgs, i int, after store.StreamID) bool {
 	if o.ofGroup {
 		return serveGroup(c, o, i, after)
 	}
@@ -230,12 +231,14 @@ func hasNew(s *store.Stream, after store.StreamID) bool {
 
 // blockRead blocks the call, with "$" resolved to the current last ID. As in Redis, "+" stays unresolved, so that it
 // means the last entry at the time of serving.
-func blockRead(c *Ctx, o *readArgs, ids []store.StreamID) {
-	if !MayBlock(c) || WasBlocked(c) {
-		c.Block(Wait{RetryAt: nextClaimTime(c, o)}) // no waiter is registered here, so the other fields are unused
+func blockRead(c *command.Ctx, o *readArgs, ids []store.StreamID) {
+	if !command.MayBlock(c) || command.WasBlocked(c) {
+		c.Block(command.Wait{RetryAt: nextClaimTime(c, o)}) // no waiter is registered, so the other fields are unused
 		return
 	}
-	w := Wait{Type: store.TypeStream, Millis: o.millis, WakeOnDelete: o.ofGroup, Keys: make([]int, o.keys), Args: make([][]byte, len(c.Args))}
+	w := command.Wait{
+		Type: store.TypeStream, Millis: o.millis, WakeOnDelete: o.ofGroup, Keys: make([]int, o.keys), Args: make([][]byte, len(c.Args)),
+	}
 	for i, arg := range c.Args {
 		w.Args[i] = bytes.Clone(arg)
 	}
@@ -243,7 +246,7 @@ func blockRead(c *Ctx, o *readArgs, ids []store.StreamID) {
 		w.Keys[i] = o.keyAt + i
 		if at := o.keyAt + o.keys + i; !o.ofGroup && !isLastEntryID(c.Args[at]) {
 			w.Args[at] = ids[i].Append(nil)
-			w.Resolved = w.Resolved || string(TruncateAtNUL(c.Args[at])) == "$"
+			w.Resolved = w.Resolved || string(command.TruncateAtNUL(c.Args[at])) == "$"
 		}
 	}
 	w.RetryAt = nextClaimTime(c, o)
@@ -251,7 +254,7 @@ func blockRead(c *Ctx, o *readArgs, ids []store.StreamID) {
 }
 
 // readHead begins the reply for one stream.
-func readHead(c *Ctx, key []byte) {
+func readHead(c *command.Ctx, key []byte) {
 	if c.Out.Proto != 3 {
 		c.Out.Array(2)
 	}
@@ -259,19 +262,19 @@ func readHead(c *Ctx, key []byte) {
 }
 
 // serveRead is serveStream for XREAD.
-func serveRead(c *Ctx, o *readArgs, i int, after store.StreamID) bool {
+func serveRead(c *command.Ctx, o *readArgs, i int, after store.StreamID) bool {
 	s := asStream(lookupWriteNotifyMiss(c, c.Ref(i)))
 	if s == nil || !hasNew(s, after) {
 		return false
 	}
 	readHead(c, c.Args[i])
 	from, _ := after.Next()
-	replyStreamEntries(c, s, from, store.MaxStreamID, o.count, false)
+	replyEntries(c, s, from, store.MaxStreamID, o.count, false)
 	return true
 }
 
 // serveGroup is serveStream for XREADGROUP. It delivers new entries or the consumer's history, and replicates that.
-func serveGroup(c *Ctx, o *readArgs, i int, after store.StreamID) bool {
+func serveGroup(c *command.Ctx, o *readArgs, i int, after store.StreamID) bool {
 	r := c.Ref(i)
 	s := asStream(c.LookupWrite(r))
 	g := s.Group(o.group)
@@ -293,7 +296,7 @@ func serveGroup(c *Ctx, o *readArgs, i int, after store.StreamID) bool {
 }
 
 // serveNew delivers the idle entries, and then those that the group has not read.
-func serveNew(c *Ctx, r store.Ref, s *store.Stream, g *store.StreamGroup, to *store.StreamConsumer, idle []store.PendingEntry, o *readArgs) {
+func serveNew(c *command.Ctx, r store.Ref, s *store.Stream, g *store.StreamGroup, to *store.StreamConsumer, idle []store.PendingEntry, o *readArgs) {
 	w := claimWriter{c: c, r: r, g: g, to: to, time: c.Now}
 	at, n := len(c.Out.B), int64(len(idle))
 	for _, p := range idle {
@@ -313,7 +316,7 @@ func serveNew(c *Ctx, r store.Ref, s *store.Stream, g *store.StreamGroup, to *st
 		if o.claims {
 			replyDelivery(c, &it, 0, 0)
 		} else {
-			replyStreamEntry(c, &it)
+			replyEntry(c, &it)
 		}
 		if !o.noack {
 			g.Deliver(id, to, c.Now, 1)
@@ -330,7 +333,7 @@ func serveNew(c *Ctx, r store.Ref, s *store.Stream, g *store.StreamGroup, to *st
 }
 
 // serveHistory writes the consumer's pending entries that follow after. Each counts as another delivery.
-func serveHistory(c *Ctx, r store.Ref, s *store.Stream, g *store.StreamGroup, of *store.StreamConsumer, after store.StreamID, count int64) {
+func serveHistory(c *command.Ctx, r store.Ref, s *store.Stream, g *store.StreamGroup, of *store.StreamConsumer, after store.StreamID, count int64) {
 	w := claimWriter{c: c, r: r, g: g, to: of, time: c.Now}
 	at, n := len(c.Out.B), int64(0)
 	for more := true; more && (count == 0 || n < count); n++ {
@@ -343,7 +346,7 @@ func serveHistory(c *Ctx, r store.Ref, s *store.Stream, g *store.StreamGroup, of
 		}
 		after = p.ID
 		if it := s.Iter(p.ID, p.ID, false); it.Next() {
-			replyStreamEntry(c, &it)
+			replyEntry(c, &it)
 			count := store.SaturatingInc(p.Count)
 			g.Deliver(p.ID, of, c.Now, count)
 			w.add(p.ID, count)
@@ -358,7 +361,7 @@ func serveHistory(c *Ctx, r store.Ref, s *store.Stream, g *store.StreamGroup, of
 }
 
 // emitGroup replicates the group's last delivered ID and read counter.
-func emitGroup(c *Ctx, r store.Ref, g *store.StreamGroup) {
+func emitGroup(c *command.Ctx, r store.Ref, g *store.StreamGroup) {
 	if !c.KS.HasSink() || c.Applying() {
 		return
 	}
@@ -366,10 +369,10 @@ func emitGroup(c *Ctx, r store.Ref, g *store.StreamGroup) {
 }
 
 func errNoBlock(name []byte) string {
-	return OneLine("ERR " + CString(name) + " command is not allowed with BLOCK option from scripts")
+	return command.OneLine("ERR " + command.CString(name) + " command is not allowed with BLOCK option from scripts")
 }
 
 // refuseBlock returns a handler that replies with the error for BLOCK in a script, or for an earlier argument.
-func refuseBlock(ofGroup bool) Func {
-	return func(c *Ctx) { parseReadArgs(c, ofGroup) }
+func refuseBlock(ofGroup bool) command.Func {
+	return func(c *command.Ctx) { parseReadArgs(c, ofGroup) }
 }

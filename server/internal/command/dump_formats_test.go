@@ -90,7 +90,7 @@ func TestRestoreClampsValkeyFieldExpiry(t *testing.T) {
 	cl := newCluster(1)
 	cl.do(args("RESTORE", "k", 0, valkey(body("\x16\x01"+valkeyField("a", 1<<62))))...)
 	cl.do(args("RESTORE", "l", 0, bulk(t, cl.do(words("DUMP k")...)))...)
-	wantReply(t, cl, "HPEXPIRETIME l FIELDS 1 a", fmt.Sprintf("*1|:%d", int64(maxPayloadExpiry)))
+	wantReply(t, cl, "HPEXPIRETIME l FIELDS 1 a", fmt.Sprintf("*1|:%d", int64(1<<48-1)))
 }
 
 // Strings of 16378 and 2097146 bytes have two listpack encodings. Older nodes know only that of Redis 7.

@@ -125,3 +125,5 @@ func stringMsetex(c *Ctx) {
 	}
 	c.Out.Int(1)
 }
+
+var keepttlName = []byte("KEEPTTL")

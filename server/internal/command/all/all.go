@@ -9,12 +9,14 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command/bitmap"
 	"github.com/ringcache/ringcache/server/internal/command/bloom"
 	"github.com/ringcache/ringcache/server/internal/command/geo"
+	"github.com/ringcache/ringcache/server/internal/command/hash"
 	"github.com/ringcache/ringcache/server/internal/command/hll"
 	"github.com/ringcache/ringcache/server/internal/command/json"
 	"github.com/ringcache/ringcache/server/internal/command/stream"
 )
 
 var coreTypes = []command.CoreType{
+	hash.Type{},
 	stream.Type{},
 }
 

@@ -1,13 +1,17 @@
-package command
+package hash
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/ringcache/ringcache/server/internal/command"
+)
 
 // These predicates for Row.Needs recognize new options, although a field may look like one.
 
 // aroundFields returns the arguments between the key and the FIELDS clause, and those after the clause.
 func aroundFields(args [][]byte, width int64) (before, after [][]byte) {
 	args = args[2:]
-	at := slices.IndexFunc(args[:len(args)-1], func(arg []byte) bool { return IsWord(arg, "fields") })
+	at := slices.IndexFunc(args[:len(args)-1], func(arg []byte) bool { return command.IsWord(arg, "fields") })
 	if at < 0 {
 		return nil, nil
 	}
@@ -26,5 +30,5 @@ func hasFreeOptionOrder(args [][]byte) bool {
 
 func isNewHsetex(args [][]byte) bool {
 	before, after := aroundFields(args, 2)
-	return len(after) > 0 || HasOption(before, "nx", "") || HasOption(before, "xx", "")
+	return len(after) > 0 || command.HasOption(before, "nx", "") || command.HasOption(before, "xx", "")
 }

@@ -1,28 +1,29 @@
-package command
+package hash
 
 import (
 	"math"
 
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/datatype/longdouble"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
 // hashToRead opens the hash in argument 1 for reading, or replies with WRONGTYPE. A missing key is an empty hash.
-func hashToRead(c *Ctx) (h store.Hash, ok bool) {
+func hashToRead(c *command.Ctx) (h store.Hash, ok bool) {
 	r := c.Ref(1)
 	it := c.LookupRead(r)
-	if RejectWrongType(c, it, store.TypeHash) {
+	if command.RejectWrongType(c, it, store.TypeHash) {
 		return h, false
 	}
 	return c.KS.Hash(r, it, c.Now, c.IgnoresExpiry()), true
 }
 
 // hashToChange is hashToRead for writing. It also deletes some expired fields.
-func hashToChange(c *Ctx) (r store.Ref, h store.Hash, ok bool) {
+func hashToChange(c *command.Ctx) (r store.Ref, h store.Hash, ok bool) {
 	r = c.Ref(1)
 	it := c.LookupWrite(r)
-	if RejectWrongType(c, it, store.TypeHash) {
+	if command.RejectWrongType(c, it, store.TypeHash) {
 		return r, h, false
 	}
 	h = c.KS.Hash(r, it, c.Now, c.IgnoresExpiry())
@@ -31,7 +32,7 @@ func hashToChange(c *Ctx) (r store.Ref, h store.Hash, ok bool) {
 }
 
 // replyFieldValue replies with the field's value, or null.
-func replyFieldValue(c *Ctx, h *store.Hash, field []byte) {
+func replyFieldValue(c *command.Ctx, h *store.Hash, field []byte) {
 	if val, ok := h.Get(field); ok {
 		c.ReplyElement(val)
 	} else {
@@ -39,40 +40,40 @@ func replyFieldValue(c *Ctx, h *store.Hash, field []byte) {
 	}
 }
 
-func hashHset(c *Ctx) {
+func hset(c *command.Ctx) {
 	if n, ok := setFields(c); ok {
 		c.Out.Int(n)
 	}
 }
 
-func hashHmset(c *Ctx) {
+func hmset(c *command.Ctx) {
 	if _, ok := setFields(c); ok {
 		c.Out.OK()
 	}
 }
 
 // setFields sets the field-value pairs and counts the new fields, or replies with an error.
-func setFields(c *Ctx) (created int64, ok bool) {
+func setFields(c *command.Ctx) (created int64, ok bool) {
 	if len(c.Args)%2 != 0 {
-		ReplyWrongArity(c)
+		command.ReplyWrongArity(c)
 		return 0, false
 	}
 	r, h, ok := hashToChange(c)
 	if !ok {
 		return 0, false
 	}
-	NotifyWrite(c, store.EventHash, "hset", r, h.Item())
+	command.NotifyWrite(c, store.EventHash, "hset", r, h.Item())
 	h.Expect(c.Args[2:])
 	for i := 2; i < len(c.Args); i += 2 {
 		if h.Set(c.Args[i], c.Args[i+1], 0) {
 			created++
 		}
 	}
-	MarkChanged(c)
+	command.MarkChanged(c)
 	return created, true
 }
 
-func hashHsetnx(c *Ctx) {
+func hsetnx(c *command.Ctx) {
 	r, h, ok := hashToChange(c)
 	if !ok {
 		return
@@ -83,24 +84,24 @@ func hashHsetnx(c *Ctx) {
 		c.Out.Int(0)
 		return
 	}
-	NotifyWrite(c, store.EventHash, "hset", r, h.Item())
+	command.NotifyWrite(c, store.EventHash, "hset", r, h.Item())
 	h.Set(field, c.Args[3], 0)
-	MarkChanged(c)
+	command.MarkChanged(c)
 	c.Out.Int(1)
 }
 
-func hashHget(c *Ctx) {
+func hget(c *command.Ctx) {
 	if h, ok := hashToRead(c); ok {
 		replyFieldValue(c, &h, c.Args[2])
 	}
 }
 
-func hashHmget(c *Ctx) {
+func hmget(c *command.Ctx) {
 	h, ok := hashToRead(c)
 	if !ok {
 		return
 	}
-	guard := NewRepeatGuard(c)
+	guard := command.NewRepeatGuard(c)
 	c.Out.Array(len(c.Args) - 2)
 	for _, field := range c.Args[2:] {
 		replyFieldValue(c, &h, field)
@@ -110,12 +111,12 @@ func hashHmget(c *Ctx) {
 	}
 }
 
-func hashHgetall(c *Ctx) {
+func hgetall(c *command.Ctx) {
 	h, ok := hashToRead(c)
 	if !ok {
 		return
 	}
-	if replyHashIncrementally(c, &h, hashFields|hashValues) {
+	if replyIncrementally(c, &h, hashFields|hashValues) {
 		return
 	}
 	c.Out.Map(h.Len())
@@ -125,37 +126,37 @@ func hashHgetall(c *Ctx) {
 	})
 }
 
-func hashHkeys(c *Ctx) {
+func hkeys(c *command.Ctx) {
 	h, ok := hashToRead(c)
 	if !ok {
 		return
 	}
-	if replyHashIncrementally(c, &h, hashFields) {
+	if replyIncrementally(c, &h, hashFields) {
 		return
 	}
 	c.Out.Array(h.Len())
 	h.Each(func(field, _ store.Element) { c.ReplyElement(field) })
 }
 
-func hashHvals(c *Ctx) {
+func hvals(c *command.Ctx) {
 	h, ok := hashToRead(c)
 	if !ok {
 		return
 	}
-	if replyHashIncrementally(c, &h, hashValues) {
+	if replyIncrementally(c, &h, hashValues) {
 		return
 	}
 	c.Out.Array(h.Len())
 	h.Each(func(_, val store.Element) { c.ReplyElement(val) })
 }
 
-func hashHlen(c *Ctx) {
+func hlen(c *command.Ctx) {
 	if h, ok := hashToRead(c); ok {
 		c.Out.Int(int64(h.Len()))
 	}
 }
 
-func hashHstrlen(c *Ctx) {
+func hstrlen(c *command.Ctx) {
 	h, ok := hashToRead(c)
 	if !ok {
 		return
@@ -168,7 +169,7 @@ func hashHstrlen(c *Ctx) {
 	c.Out.Int(int64(n))
 }
 
-func hashHexists(c *Ctx) {
+func hexists(c *command.Ctx) {
 	h, ok := hashToRead(c)
 	if !ok {
 		return
@@ -180,7 +181,7 @@ func hashHexists(c *Ctx) {
 	}
 }
 
-func hashHdel(c *Ctx) {
+func hdel(c *command.Ctx) {
 	r, h, ok := hashToChange(c)
 	if !ok {
 		return
@@ -189,28 +190,28 @@ func hashHdel(c *Ctx) {
 	for _, field := range c.Args[2:] {
 		if h.Delete(field) {
 			n++
-			MarkChanged(c)
+			command.MarkChanged(c)
 		}
 	}
 	if n > 0 {
-		Notify(c, store.EventHash, "hdel", r)
+		command.Notify(c, store.EventHash, "hdel", r)
 	}
 	deleteIfEmpty(c, r, &h)
 	c.Out.Int(n)
 }
 
 // deleteIfEmpty deletes a hash without fields, and reports whether it did.
-func deleteIfEmpty(c *Ctx, r store.Ref, h *store.Hash) bool {
+func deleteIfEmpty(c *command.Ctx, r store.Ref, h *store.Hash) bool {
 	if !h.Exists() || h.Stored() > 0 {
 		return false
 	}
 	c.Del(r, h.Item())
-	NotifyDel(c, r)
+	command.NotifyDel(c, r)
 	return true
 }
 
-func hashHincrby(c *Ctx) {
-	delta, ok := IntArg(c, 3)
+func hincrby(c *command.Ctx) {
+	delta, ok := command.IntArg(c, 3)
 	if !ok {
 		return
 	}
@@ -233,14 +234,14 @@ func hashHincrby(c *Ctx) {
 		return
 	}
 	n += delta
-	NotifyWrite(c, store.EventHash, "hincrby", r, h.Item())
+	command.NotifyWrite(c, store.EventHash, "hincrby", r, h.Item())
 	h.Set(field, c.FormatInt(n), store.KeepExpiry)
-	MarkChanged(c)
+	command.MarkChanged(c)
 	c.Out.Int(n)
 }
 
-// hashHincrbyfloat implements HINCRBYFLOAT. It replicates the result, so that all replicas hold the same digits.
-func hashHincrbyfloat(c *Ctx) {
+// hincrbyfloat implements HINCRBYFLOAT. It replicates the result, so that all replicas hold the same digits.
+func hincrbyfloat(c *command.Ctx) {
 	if !longdouble.IsPlain(c.Args[3]) {
 		switch delta, ok := longdouble.Parse(c.Args[3]); {
 		case !ok:
@@ -268,7 +269,7 @@ func hashHincrbyfloat(c *Ctx) {
 		c.Out.Error(errText)
 		return
 	}
-	NotifyWrite(c, store.EventHash, "hincrbyfloat", r, h.Item())
+	command.NotifyWrite(c, store.EventHash, "hincrbyfloat", r, h.Item())
 	h.Set(field, sum, store.KeepExpiry)
 	if at, _ := h.Expiry(field); at != 0 {
 		c.ReplicateAs(r.Slot, r.DB, hsetexName, r.Key(), keepttlName, fieldsName, one, field, sum)
@@ -284,6 +285,8 @@ var (
 	hdelName    = []byte("HDEL")
 	keepttlName = []byte("KEEPTTL")
 	fieldsName  = []byte("FIELDS")
+	pxatName    = []byte("PXAT")
+	zero        = []byte("0")
 	one         = []byte("1")
 )
 

@@ -1,27 +1,28 @@
-package command
+package hash
 
 import (
 	"cmp"
 	"errors"
 	"slices"
 
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/rdb"
 )
 
 // Encode uses the format of Redis 7.0, unless the hash has field TTLs, which need a later format. It avoids a
 // listpack that only some servers can read.
-func (hashType) Encode(dst []byte, it store.Item) []byte {
+func (Type) Encode(dst []byte, it store.Item) []byte {
 	switch h := it.Hash(); {
 	case !it.HasLargeEncoding() && store.Packed(it.Value()).HasAmbiguousBacklen(),
 		it.Encoding() == store.EncListpackEx && (h.Volatile() == 0 || packedEx(&h).HasAmbiguousBacklen()):
 		return appendFields(dst, &h)
 	}
-	return hashType{}.EncodeExact(dst, it)
+	return Type{}.EncodeExact(dst, it)
 }
 
 // EncodeExact preserves the listpackex encoding, which outlasts the last field TTL.
-func (hashType) EncodeExact(dst []byte, it store.Item) []byte {
+func (Type) EncodeExact(dst []byte, it store.Item) []byte {
 	h := it.Hash()
 	switch {
 	case !it.HasLargeEncoding():
@@ -54,7 +55,7 @@ func beginHash(dst []byte, h *store.Hash) []byte {
 func fieldWriter(dst *[]byte, h *store.Hash) func(field, val store.Element, at int64) {
 	if h.Volatile() == 0 {
 		return func(field, val store.Element, _ int64) {
-			*dst = rdb.AppendString(rdb.AppendString(*dst, ElementText(field)), ElementText(val))
+			*dst = rdb.AppendString(rdb.AppendString(*dst, command.ElementText(field)), command.ElementText(val))
 		}
 	}
 	soonest := h.Soonest()
@@ -85,7 +86,7 @@ func packedEx(h *store.Hash) store.Packed {
 
 var errHash = errors.New("invalid hash payload")
 
-type restoredHash struct {
+type restored struct {
 	packed     store.Packed // the payload's listpack, or nil
 	fields     []store.HashField
 	ex         bool // the payload used listpackex
@@ -93,8 +94,8 @@ type restoredHash struct {
 }
 
 // Decode reads and validates a payload.
-func (hashType) Decode(code rdb.Type, r *rdb.Reader) (Restored, error) {
-	v := &restoredHash{}
+func (Type) Decode(code rdb.Type, r *rdb.Reader) (command.Restored, error) {
+	v := &restored{}
 	var err error
 	switch code {
 	case rdb.TypeHash, rdb.TypeHashMetadata, rdb.TypeHashMetadataPreGA:
@@ -109,7 +110,7 @@ func (hashType) Decode(code rdb.Type, r *rdb.Reader) (Restored, error) {
 }
 
 // decodeSmall decodes the encodings that consist of a single string.
-func (v *restoredHash) decodeSmall(code rdb.Type, r *rdb.Reader) error {
+func (v *restored) decodeSmall(code rdb.Type, r *rdb.Reader) error {
 	v.ex = code == rdb.TypeHashListpackEx || code == rdb.TypeHashListpackExPreGA
 	if code == rdb.TypeHashListpackEx {
 		if _, err := r.Millis(); err != nil { // skip the earliest expiry, which the fields also contain
@@ -213,9 +214,9 @@ func packedFields(p store.Packed, expire bool) ([]store.HashField, error) {
 	}
 	fields := make([]store.HashField, 0, n/per)
 	for pos := p.First(); !p.AtEnd(pos); {
-		f := store.HashField{Name: ElementText(p.At(pos))}
+		f := store.HashField{Name: command.ElementText(p.At(pos))}
 		pos, _ = p.Next(pos)
-		f.Value = ElementText(p.At(pos))
+		f.Value = command.ElementText(p.At(pos))
 		pos, _ = p.Next(pos)
 		if expire {
 			at := p.At(pos)
@@ -232,13 +233,13 @@ func packedFields(p store.Packed, expire bool) ([]store.HashField, error) {
 
 // checkFields rejects an empty hash and duplicate fields.
 func checkFields(fields []store.HashField) error {
-	if len(fields) == 0 || !Distinct(len(fields), func(i int) []byte { return fields[i].Name }) {
+	if len(fields) == 0 || !command.Distinct(len(fields), func(i int) []byte { return fields[i].Name }) {
 		return errHash
 	}
 	return nil
 }
 
-func (v *restoredHash) Create(c *Ctx, r store.Ref, it store.Item, at int64, large bool) store.Item {
+func (v *restored) Create(c *command.Ctx, r store.Ref, it store.Item, at int64, large bool) store.Item {
 	small := len(v.fields) <= c.KS.Thresholds().HashEntries
 	form := store.HashBySize
 	switch {
@@ -258,18 +259,18 @@ func (v *restoredHash) Create(c *Ctx, r store.Ref, it store.Item, at int64, larg
 	return c.KS.CreateHash(r, it, v.fields, form, at, c.Now)
 }
 
-func (v *restoredHash) BlockBytes() (n int) {
+func (v *restored) BlockBytes() (n int) {
 	for i := range v.fields {
 		n += store.BlocksFor(len(v.fields[i].Name)) + store.BlocksFor(len(v.fields[i].Value))
 	}
 	return n
 }
 
-func (v *restoredHash) Build(c *Ctx, slot uint16) *BuiltValue {
+func (v *restored) Build(c *command.Ctx, slot uint16) *command.BuiltValue {
 	f := v.fields
-	if v.ex || len(f) <= max(OffloadThreshold, c.KS.Thresholds().HashEntries) {
+	if v.ex || len(f) <= max(command.OffloadThreshold, c.KS.Thresholds().HashEntries) {
 		return nil
 	}
-	need := func(i int) int { return MemberCost(len(f[i].Name) + len(f[i].Value)) }
-	return BuildValue(c, slot, store.TypeHash, len(f), need, func(to *store.Builder, i int) { to.AddField(f[i]) })
+	need := func(i int) int { return command.MemberCost(len(f[i].Name) + len(f[i].Value)) }
+	return command.BuildValue(c, slot, store.TypeHash, len(f), need, func(to *store.Builder, i int) { to.AddField(f[i]) })
 }

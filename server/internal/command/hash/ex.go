@@ -1,12 +1,13 @@
-package command
+package hash
 
 import (
 	"github.com/ringcache/ringcache/internal/longcopy"
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-func hashHgetdel(c *Ctx) {
+func hgetdel(c *command.Ctx) {
 	r, h, ok := hashToChange(c)
 	if !ok {
 		return
@@ -30,7 +31,7 @@ func hashHgetdel(c *Ctx) {
 	change.finish()
 }
 
-func hashHgetex(c *Ctx) {
+func hgetex(c *command.Ctx) {
 	r, h, ok := hashToChange(c)
 	if !ok {
 		return
@@ -42,7 +43,7 @@ func hashHgetex(c *Ctx) {
 	var buf [inlineFields][]byte
 	// Check for reply amplification before changing any field.
 	if n := len(o.fields); n > 1 && h.Exists() && h.Item().Size() > c.Table.Limits.LongReply/n {
-		guard := NewRepeatGuard(c)
+		guard := command.NewRepeatGuard(c)
 		if guard.Reject(&c.Out, o.fields, func(field []byte) int { return fieldSize(&h, field) }) {
 			return
 		}
@@ -67,19 +68,19 @@ func hashHgetex(c *Ctx) {
 }
 
 // rejectFieldValues is RejectReply for the values of fields. A call that deletes them returns each only once.
-func rejectFieldValues(c *Ctx, h *store.Hash, fields [][]byte, deletes bool) bool {
-	return h.Exists() && RejectReply(c, h.Item().Size()*len(fields), func() (bytes int) {
+func rejectFieldValues(c *command.Ctx, h *store.Hash, fields [][]byte, deletes bool) bool {
+	return h.Exists() && command.RejectReply(c, h.Item().Size()*len(fields), func() (bytes int) {
 		seen := map[string]bool{}
 		for _, field := range fields {
 			if val, _ := h.Get(field); !seen[longcopy.UnsafeString(field)] {
-				bytes, seen[longcopy.UnsafeString(field)] = bytes+ReplyBytes(val), deletes
+				bytes, seen[longcopy.UnsafeString(field)] = bytes+command.ReplyBytes(val), deletes
 			}
 		}
 		return bytes
 	})
 }
 
-func hashHsetex(c *Ctx) {
+func hsetex(c *command.Ctx) {
 	o, ok := parseExOptions(c, true)
 	if !ok {
 		return
@@ -98,7 +99,7 @@ func hashHsetex(c *Ctx) {
 			return
 		}
 	}
-	if o.expires && AlreadyExpired(c, o.at) {
+	if o.expires && command.AlreadyExpired(c, o.at) {
 		dropFields(c, r, &h, o.fields)
 	} else {
 		setFieldsEx(c, r, &h, &o)
@@ -108,8 +109,8 @@ func hashHsetex(c *Ctx) {
 
 // dropFields deletes the fields of an HSETEX whose expiry is in the past. The events are those of setting the fields,
 // and then deleting them.
-func dropFields(c *Ctx, r store.Ref, h *store.Hash, pairs [][]byte) {
-	NotifyWrite(c, store.EventHash, "hset", r, h.Item())
+func dropFields(c *command.Ctx, r store.Ref, h *store.Hash, pairs [][]byte) {
+	command.NotifyWrite(c, store.EventHash, "hset", r, h.Item())
 	var buf [inlineFields][]byte
 	change := fieldsChange{c: c, r: r, h: h, deletes: true, expires: true, changed: buf[:0]}
 	for i := 0; i < len(pairs); i += 2 {
@@ -118,18 +119,18 @@ func dropFields(c *Ctx, r store.Ref, h *store.Hash, pairs [][]byte) {
 		}
 	}
 	if len(change.changed) == 0 {
-		NotifyRemoval(c, store.EventHash, "hdel", r, !h.Exists())
+		command.NotifyRemoval(c, store.EventHash, "hdel", r, !h.Exists())
 	}
 	change.finish()
 }
 
 // setFieldsEx sets the pairs of HSETEX.
-func setFieldsEx(c *Ctx, r store.Ref, h *store.Hash, o *exOptions) {
+func setFieldsEx(c *command.Ctx, r store.Ref, h *store.Hash, o *exOptions) {
 	at := o.at
 	if o.keepOrPersist {
 		at = store.KeepExpiry
 	}
-	NotifyWrite(c, store.EventHash, "hset", r, h.Item())
+	command.NotifyWrite(c, store.EventHash, "hset", r, h.Item())
 	h.Expect(o.fields)
 	for i := 0; i < len(o.fields); i += 2 {
 		if o.keepOrPersist {
@@ -143,7 +144,7 @@ func setFieldsEx(c *Ctx, r store.Ref, h *store.Hash, o *exOptions) {
 	case o.keepOrPersist:
 		words = append(words, keepttlName)
 	case o.expires:
-		Notify(c, store.EventHash, "hexpire", r)
+		command.Notify(c, store.EventHash, "hexpire", r)
 		words = append(words, pxatName, c.FormatInt(o.at))
 	}
 	words = append(words, fieldsName, formatNumFields(c, len(o.fields)/2))
@@ -152,7 +153,7 @@ func setFieldsEx(c *Ctx, r store.Ref, h *store.Hash, o *exOptions) {
 
 // exOptions holds the parsed arguments of HGETEX or HSETEX.
 type exOptions struct {
-	key           WriteCondition // NX or XX
+	key           command.WriteCondition // NX or XX
 	fnx, fxx      bool
 	keepOrPersist bool // KEEPTTL was given to HSETEX, or PERSIST to HGETEX
 	expires       bool
@@ -161,24 +162,24 @@ type exOptions struct {
 }
 
 // parseExOptions parses HGETEX or, if set is true, HSETEX. It replies with an error on failure.
-func parseExOptions(c *Ctx, set bool) (o exOptions, ok bool) {
+func parseExOptions(c *command.Ctx, set bool) (o exOptions, ok bool) {
 	keep, shown, width := "persist", "PERSIST", int64(1)
 	if set {
 		keep, shown, width = "keepttl", "KEEPTTL", 2
 	}
 	for i := 2; i < len(c.Args); i++ {
 		arg := c.Args[i]
-		unit, isUnit := ExpiryOption(arg)
+		unit, isUnit := command.ExpiryOption(arg)
 		switch {
-		case IsWord(arg, "fields"):
+		case command.IsWord(arg, "fields"):
 			if !exFields(c, &o, i+1, width) {
 				return o, false
 			}
 			i += 1 + len(o.fields)
-		case (isUnit || IsWord(arg, keep)) && (o.expires || o.keepOrPersist):
+		case (isUnit || command.IsWord(arg, keep)) && (o.expires || o.keepOrPersist):
 			c.Out.Error("ERR Only one of EX, PX, EXAT, PXAT or " + shown + " arguments can be specified")
 			return o, false
-		case IsWord(arg, keep):
+		case command.IsWord(arg, keep):
 			o.keepOrPersist = true
 		case isUnit && i+1 == len(c.Args):
 			c.Out.Error("ERR missing expire time")
@@ -189,19 +190,19 @@ func parseExOptions(c *Ctx, set bool) (o exOptions, ok bool) {
 			if o.at, ok = fieldExpiry(c, i, unit); !ok {
 				return o, false
 			}
-		case set && (IsWord(arg, "nx") || IsWord(arg, "xx")):
-			if !o.key.Choose(ConditionOption(arg)) {
+		case set && (command.IsWord(arg, "nx") || command.IsWord(arg, "xx")):
+			if !o.key.Choose(command.ConditionOption(arg)) {
 				c.Out.Error(resp.ErrSyntax)
 				return o, false
 			}
-		case set && (IsWord(arg, "fnx") || IsWord(arg, "fxx")):
+		case set && (command.IsWord(arg, "fnx") || command.IsWord(arg, "fxx")):
 			if o.fnx || o.fxx {
 				c.Out.Error("ERR Only one of FXX or FNX arguments can be specified")
 				return o, false
 			}
-			o.fnx, o.fxx = IsWord(arg, "fnx"), IsWord(arg, "fxx")
+			o.fnx, o.fxx = command.IsWord(arg, "fnx"), command.IsWord(arg, "fxx")
 		default:
-			c.Out.Error(errUnknownArgument + CString(arg))
+			c.Out.Error(errUnknownArgument + command.CString(arg))
 			return o, false
 		}
 	}
@@ -212,13 +213,13 @@ func parseExOptions(c *Ctx, set bool) (o exOptions, ok bool) {
 }
 
 // exFields parses numfields at argument i, and the fields after it, of width arguments each.
-func exFields(c *Ctx, o *exOptions, i int, width int64) (ok bool) {
+func exFields(c *command.Ctx, o *exOptions, i int, width int64) (ok bool) {
 	if o.fields != nil {
 		c.Out.Error(errFieldsTwice)
 		return false
 	}
 	if i >= len(c.Args) {
-		ReplyWrongArity(c)
+		command.ReplyWrongArity(c)
 		return false
 	}
 	var errText string

@@ -1,9 +1,10 @@
-package command
+package hash
 
 import (
 	"math"
 	"strconv"
 
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
@@ -33,9 +34,9 @@ const (
 )
 
 // fieldsArg parses "FIELDS numfields field..." after the key, or replies with an error.
-func fieldsArg(c *Ctx) (fields [][]byte, ok bool) {
+func fieldsArg(c *command.Ctx) (fields [][]byte, ok bool) {
 	const i = 2
-	if !IsWord(c.Args[i], "fields") {
+	if !command.IsWord(c.Args[i], "fields") {
 		c.Out.Error(errNoFields)
 		return nil, false
 	}
@@ -53,8 +54,8 @@ func fieldsArg(c *Ctx) (fields [][]byte, ok bool) {
 }
 
 // fieldExpiry parses argument i as an expiry and returns it in Unix milliseconds, or replies with an error.
-func fieldExpiry(c *Ctx, i int, unit ExpiryUnit) (at int64, ok bool) {
-	if at, ok = IntArg(c, i); !ok {
+func fieldExpiry(c *command.Ctx, i int, unit command.ExpiryUnit) (at int64, ok bool) {
+	if at, ok = command.IntArg(c, i); !ok {
 		return 0, false
 	}
 	if at < 0 {
@@ -72,26 +73,26 @@ func fieldExpiry(c *Ctx, i int, unit ExpiryUnit) (at int64, ok bool) {
 		most /= 1000
 	}
 	if at > most {
-		return 0, ReplyInvalidExpiry(c)
+		return 0, command.ReplyInvalidExpiry(c)
 	}
 	if unit.InSeconds() {
 		at *= 1000
 	}
 	if at > 1<<48-1-base {
-		return 0, ReplyInvalidExpiry(c)
+		return 0, command.ReplyInvalidExpiry(c)
 	}
 	return at + base, true
 }
 
-func hashHexpire(c *Ctx) { expireFields(c, AfterSeconds) }
+func hexpire(c *command.Ctx) { expireFields(c, command.AfterSeconds) }
 
-func hashHpexpire(c *Ctx) { expireFields(c, AfterMillis) }
+func hpexpire(c *command.Ctx) { expireFields(c, command.AfterMillis) }
 
-func hashHexpireat(c *Ctx) { expireFields(c, AtSeconds) }
+func hexpireat(c *command.Ctx) { expireFields(c, command.AtSeconds) }
 
-func hashHpexpireat(c *Ctx) { expireFields(c, AtMillis) }
+func hpexpireat(c *command.Ctx) { expireFields(c, command.AtMillis) }
 
-func expireFields(c *Ctx, unit ExpiryUnit) {
+func expireFields(c *command.Ctx, unit command.ExpiryUnit) {
 	r, h, ok := hashToChange(c)
 	if !ok {
 		return
@@ -121,20 +122,20 @@ func expireFields(c *Ctx, unit ExpiryUnit) {
 }
 
 // parseHexpireOptions parses the condition and the fields, in either order, or replies with an error.
-func parseHexpireOptions(c *Ctx) (cond ExpireCondition, fields [][]byte, ok bool) {
+func parseHexpireOptions(c *command.Ctx) (cond command.ExpireCondition, fields [][]byte, ok bool) {
 	errText := ""
 	for i := 3; i < len(c.Args) && errText == ""; i++ {
 		switch arg := c.Args[i]; {
-		case IsWord(arg, "nx"):
+		case command.IsWord(arg, "nx"):
 			cond.NX = true
-		case IsWord(arg, "xx"):
+		case command.IsWord(arg, "xx"):
 			cond.XX = true
-		case IsWord(arg, "gt"):
+		case command.IsWord(arg, "gt"):
 			cond.GT = true
-		case IsWord(arg, "lt"):
+		case command.IsWord(arg, "lt"):
 			cond.LT = true
-		case !IsWord(arg, "fields"):
-			errText = errUnknownArgument + CString(arg)
+		case !command.IsWord(arg, "fields"):
+			errText = errUnknownArgument + command.CString(arg)
 		case fields != nil:
 			errText = errFieldsTwice
 		case i+2 >= len(c.Args):
@@ -149,7 +150,7 @@ func parseHexpireOptions(c *Ctx) (cond ExpireCondition, fields [][]byte, ok bool
 		c.Out.Error(errText)
 	case fields == nil:
 		c.Out.Error(errFieldsMissing)
-	case CountTrue(cond.NX, cond.XX, cond.GT, cond.LT) > 1:
+	case command.CountTrue(cond.NX, cond.XX, cond.GT, cond.LT) > 1:
 		c.Out.Error("ERR Multiple condition flags specified")
 	default:
 		return cond, fields, true
@@ -171,7 +172,7 @@ func countedFields(args [][]byte, width int64, errNumber string) (fields [][]byt
 
 // fieldsChange sets or clears the expiry of hash fields, or deletes them, and replicates all that as one effect.
 type fieldsChange struct {
-	c       *Ctx
+	c       *command.Ctx
 	r       store.Ref
 	h       *store.Hash
 	at      int64 // Unix milliseconds; 0 clears the expiry
@@ -181,8 +182,8 @@ type fieldsChange struct {
 }
 
 // changeFields starts a change that sets the expiry at, or clears it if persist is set. A past time deletes the fields.
-func changeFields(c *Ctx, r store.Ref, h *store.Hash, at int64, persist bool, buf [][]byte) fieldsChange {
-	return fieldsChange{c: c, r: r, h: h, at: at, deletes: !persist && AlreadyExpired(c, at), expires: true, changed: buf}
+func changeFields(c *command.Ctx, r store.Ref, h *store.Hash, at int64, persist bool, buf [][]byte) fieldsChange {
+	return fieldsChange{c: c, r: r, h: h, at: at, deletes: !persist && command.AlreadyExpired(c, at), expires: true, changed: buf}
 }
 
 // apply changes one existing field, and returns its reply code.
@@ -205,7 +206,7 @@ func (f *fieldsChange) finish() {
 	if f.deletes && f.expires {
 		c.KS.CountExpiredFields(f.r.Slot, len(f.changed))
 	}
-	Notify(c, store.EventHash, f.event(), f.r)
+	command.Notify(c, store.EventHash, f.event(), f.r)
 	c.ReplicateByValue()
 	if deleteIfEmpty(c, f.r, f.h) {
 		return
@@ -224,8 +225,8 @@ func (f *fieldsChange) finish() {
 }
 
 // formatNumFields is Ctx.FormatInt with a second buffer, for effects that also have a time.
-func formatNumFields(c *Ctx, n int) []byte {
-	digits := ScratchOf[[20]byte](c, store.TypeHash)
+func formatNumFields(c *command.Ctx, n int) []byte {
+	digits := command.ScratchOf[[20]byte](c, store.TypeHash)
 	return strconv.AppendInt(digits[:0], int64(n), 10)
 }
 
@@ -237,7 +238,7 @@ var (
 	hpersistName   = []byte("HPERSIST")
 )
 
-func hashHpersist(c *Ctx) {
+func hpersist(c *command.Ctx) {
 	r, h, ok := hashToChange(c)
 	if !ok {
 		return
@@ -262,21 +263,21 @@ func hashHpersist(c *Ctx) {
 		}
 	}
 	if changed {
-		MarkChanged(c)
-		Notify(c, store.EventHash, "hpersist", r)
+		command.MarkChanged(c)
+		command.Notify(c, store.EventHash, "hpersist", r)
 	}
 }
 
-func hashHttl(c *Ctx) { fieldTimes(c, AfterSeconds) }
+func httl(c *command.Ctx) { fieldTimes(c, command.AfterSeconds) }
 
-func hashHpttl(c *Ctx) { fieldTimes(c, AfterMillis) }
+func hpttl(c *command.Ctx) { fieldTimes(c, command.AfterMillis) }
 
-func hashHexpiretime(c *Ctx) { fieldTimes(c, AtSeconds) }
+func hexpiretime(c *command.Ctx) { fieldTimes(c, command.AtSeconds) }
 
-func hashHpexpiretime(c *Ctx) { fieldTimes(c, AtMillis) }
+func hpexpiretime(c *command.Ctx) { fieldTimes(c, command.AtMillis) }
 
 // fieldTimes replies with each field's expiry. Seconds are rounded up.
-func fieldTimes(c *Ctx, unit ExpiryUnit) {
+func fieldTimes(c *command.Ctx, unit command.ExpiryUnit) {
 	h, ok := hashToRead(c)
 	if !ok {
 		return

@@ -1,4 +1,4 @@
-package command
+package hash
 
 import (
 	"encoding/binary"

@@ -1,14 +1,15 @@
-package command
+package hash
 
 import (
 	"math"
 
 	"github.com/ringcache/ringcache/internal/glob"
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-func hashHrandfield(c *Ctx) {
+func hrandfield(c *command.Ctx) {
 	if len(c.Args) == 2 {
 		h, ok := hashToRead(c)
 		if !ok {
@@ -34,24 +35,24 @@ func hashHrandfield(c *Ctx) {
 		c.Out.Array(0)
 		return
 	}
-	many := int(min(max(n, -n), MaxRandomCount))
+	many := int(min(max(n, -n), command.MaxRandomCount))
 	if n > 0 {
 		many = min(int(min(n, math.MaxInt32)), size)
 	}
-	if sampleHashIncrementally(c, &h, many, n < 0, withValues) {
+	if sampleIncrementally(c, &h, many, n < 0, withValues) {
 		return
 	}
 	reply := func(field, val store.Element) { randomField(c, field, val, withValues) }
 	if n < 0 {
-		BeginRandomReply(c)
-		defer EndRandomReply(c)
+		command.BeginRandomReply(c)
+		defer command.EndRandomReply(c)
 	}
-	ReplyMembersHeader(c, many, withValues)
+	command.ReplyMembersHeader(c, many, withValues)
 	switch {
 	case n < 0:
 		h.Draw(many, func(field, val store.Element) bool {
 			reply(field, val)
-			return RandomReplyFits(c)
+			return command.RandomReplyFits(c)
 		})
 	case many == size:
 		h.Each(reply)
@@ -60,7 +61,7 @@ func hashHrandfield(c *Ctx) {
 	}
 }
 
-func randomField(c *Ctx, field, val store.Element, withValues bool) {
+func randomField(c *command.Ctx, field, val store.Element, withValues bool) {
 	if withValues && c.Out.Proto == 3 {
 		c.Out.Array(2)
 	}
@@ -71,29 +72,29 @@ func randomField(c *Ctx, field, val store.Element, withValues bool) {
 }
 
 // randomOptions parses HRANDFIELD's count and WITHVALUES, or replies with an error.
-func randomOptions(c *Ctx) (n int64, withValues, ok bool) {
-	n, ok = IntArg(c, 2)
+func randomOptions(c *command.Ctx) (n int64, withValues, ok bool) {
+	n, ok = command.IntArg(c, 2)
 	switch {
 	case !ok:
 		return 0, false, false
 	case n == math.MinInt64:
 		c.Out.Error("ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807")
 		return 0, false, false
-	case len(c.Args) > 4 || len(c.Args) == 4 && !IsWord(c.Args[3], "withvalues"):
+	case len(c.Args) > 4 || len(c.Args) == 4 && !command.IsWord(c.Args[3], "withvalues"):
 		c.Out.Error(resp.ErrSyntax)
 		return 0, false, false
 	}
 	withValues = len(c.Args) == 4
-	if withValues && (n < -math.MaxInt64/2 || n > math.MaxInt64/2) || n < -MaxRandomCount {
+	if withValues && (n < -math.MaxInt64/2 || n > math.MaxInt64/2) || n < -command.MaxRandomCount {
 		c.Out.Error(resp.ErrOutOfRange)
 		return 0, false, false
 	}
 	return n, withValues, true
 }
 
-// hashHscan implements HSCAN. The cursor is the top 48 bits of the next field hash.
-func hashHscan(c *Ctx) {
-	cursor, ok := ParseCursor(c.Args[2])
+// hscan implements HSCAN. The cursor is the top 48 bits of the next field hash.
+func hscan(c *command.Ctx) {
+	cursor, ok := command.ParseCursor(c.Args[2])
 	if !ok {
 		c.Out.Error(resp.ErrInvalidCursor)
 		return
@@ -114,8 +115,8 @@ func hashHscan(c *Ctx) {
 	}
 	c.Out.Array(2)
 	at, n, next := len(c.Out.B), 0, uint64(0)
-	if cursor < 1<<ScanHashBits || !h.Item().HasLargeEncoding() {
-		next = h.Scan(cursor<<(64-ScanHashBits), int(min(o.count, math.MaxInt32)), func(field, val store.Element) {
+	if cursor < 1<<command.ScanHashBits || !h.Item().HasLargeEncoding() {
+		next = h.Scan(cursor<<(64-command.ScanHashBits), int(min(o.count, math.MaxInt32)), func(field, val store.Element) {
 			if o.pattern != nil && !glob.Match(o.pattern, valueText(c, field)) {
 				return
 			}
@@ -129,12 +130,12 @@ func hashHscan(c *Ctx) {
 	}
 	c.Out.InsertArray(at, n)
 	end := len(c.Out.B)
-	c.Out.Bulk(c.FormatInt(int64(next >> (64 - ScanHashBits))))
+	c.Out.Bulk(c.FormatInt(int64(next >> (64 - command.ScanHashBits))))
 	swapTail(c, at, end)
 }
 
 // swapTail moves c.Out.B[mid:], at most 32 bytes, to offset at. It serves for a prefix that is known only at the end.
-func swapTail(c *Ctx, at, mid int) {
+func swapTail(c *command.Ctx, at, mid int) {
 	var short [32]byte
 	n := copy(short[:], c.Out.B[mid:])
 	copy(c.Out.B[at+n:], c.Out.B[at:mid])
@@ -142,7 +143,7 @@ func swapTail(c *Ctx, at, mid int) {
 }
 
 // valueText is a field or a value as bytes, valid until the next call.
-func valueText(c *Ctx, e store.Element) []byte {
+func valueText(c *command.Ctx, e store.Element) []byte {
 	if e.IsInt {
 		return c.FormatInt(e.Int)
 	}
@@ -155,27 +156,27 @@ type hscanOptions struct {
 	noValues bool
 }
 
-func parseHscanOptions(c *Ctx) (o hscanOptions, ok bool) {
-	o.count = DefaultScanCount
+func parseHscanOptions(c *command.Ctx) (o hscanOptions, ok bool) {
+	o.count = command.DefaultScanCount
 	for i := 3; i < len(c.Args); i++ {
 		arg, last := c.Args[i], i == len(c.Args)-1
 		switch {
-		case IsWord(arg, "count") && !last:
+		case command.IsWord(arg, "count") && !last:
 			i++
-			if o.count, ok = IntArg(c, i); !ok {
+			if o.count, ok = command.IntArg(c, i); !ok {
 				return o, false
 			}
 			if o.count < 1 {
 				c.Out.Error(resp.ErrSyntax)
 				return o, false
 			}
-		case IsWord(arg, "match") && !last:
+		case command.IsWord(arg, "match") && !last:
 			i++
 			o.pattern = c.Args[i]
 			if string(o.pattern) == "*" {
 				o.pattern = nil
 			}
-		case IsWord(arg, "novalues"):
+		case command.IsWord(arg, "novalues"):
 			o.noValues = true
 		default:
 			c.Out.Error(resp.ErrSyntax)

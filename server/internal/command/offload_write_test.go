@@ -131,7 +131,7 @@ func TestOffloadedWrites(t *testing.T) {
 		got, offloads = run(tc.line, "SET {s}x 1", "SET {s}x 2")
 		same("disturbed always", got, offloads, attempts)
 	}
-	if reply, offloads := run("SORT {s}s STORE {s}out"); reply != "-"+errSortScores+"\r\n" {
+	if reply, offloads := run("SORT {s}s STORE {s}out"); reply != "-ERR One or more scores can't be converted into double\r\n" {
 		t.Errorf("SORT of what has no scores: %q after %d times", reply, offloads)
 	}
 	if want, got := dump(c.KS), replayed(t, cl.sinks[0].effects); !maps.Equal(want, got) {

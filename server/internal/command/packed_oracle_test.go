@@ -63,6 +63,7 @@ func (pp *packedPair) listpack(key string) []byte {
 	case rdb.TypeListQuicklist2:
 		nodes, err := r.Length()
 		kind, err2 := r.Length()
+		const nodePacked = 2
 		if nodes != 1 || kind != nodePacked || err != nil || err2 != nil {
 			pp.t.Fatalf("%d nodes, the first of kind %d: %v, %v", nodes, kind, err, err2)
 		}

@@ -20,7 +20,7 @@ func TestSlicedWrites(t *testing.T) {
 	cl.text("SADD {s}s" + members.String())
 	cl.text("RPUSH {s}l" + members.String())
 	cl.text("ZADD {s}z" + pairs.String())
-	cl.text("RPUSH {s}l" + strings.Repeat(" x a b c d e", longScan/4))
+	cl.text("RPUSH {s}l" + strings.Repeat(" x a b c d e", OffloadThreshold)) // long enough for LREM to work in slices
 	c.SkipHints = func() bool { return true }
 	state := func() string {
 		return cl.text("SORT_RO {s}s ALPHA") + cl.text("LRANGE {s}l 0 -1") + cl.text("ZRANGE {s}z 0 -1 WITHSCORES")

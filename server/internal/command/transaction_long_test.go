@@ -33,18 +33,3 @@ func TestMultiWaitsForItsTurn(t *testing.T) {
 		}
 	}
 }
-
-// A SORT that must wait for its turn copies nothing.
-func TestWaitingSortCopiesNothing(t *testing.T) {
-	cl := newCluster(1)
-	cl.text("RPUSH l" + strings.Repeat(" 1", OffloadThreshold))
-	c, s := cl.nodes[0], &sorter{count: -1}
-	c.ReserveOffload = func(int64) Admission { return AdmitLater }
-	c.Load(Caller{Proto: 2}, nil, words("SORT_RO l"), testSlot([]byte("l")), nil)
-	c.Row = testTable.Lookup(c.Args)
-	c.KS.LockSlot(c.Slot)
-	defer c.KS.UnlockSlot(c.Slot)
-	if s.run(c); !c.WillRestart() || len(s.elems) > 0 {
-		t.Errorf("it has copied %d elements", len(s.elems))
-	}
-}

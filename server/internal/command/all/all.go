@@ -12,11 +12,14 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command/hash"
 	"github.com/ringcache/ringcache/server/internal/command/hll"
 	"github.com/ringcache/ringcache/server/internal/command/json"
+	"github.com/ringcache/ringcache/server/internal/command/list"
+	"github.com/ringcache/ringcache/server/internal/command/sort"
 	"github.com/ringcache/ringcache/server/internal/command/stream"
 )
 
 var coreTypes = []command.CoreType{
 	hash.Type{},
+	list.Type{},
 	stream.Type{},
 }
 
@@ -28,5 +31,5 @@ var valueTypes = []command.ValueType{
 // NewTable builds a table with every data command. admin is admin.Rows(), or nil where there is no node to administer.
 // Tests can add rows with more.
 func NewTable(admin []*command.Row, more ...*command.Row) *command.Table {
-	return command.NewTable(slices.Concat(bitmap.Rows(), geo.Rows(), hll.Rows(), admin, more), coreTypes, valueTypes)
+	return command.NewTable(slices.Concat(bitmap.Rows(), geo.Rows(), hll.Rows(), sort.Rows(), admin, more), coreTypes, valueTypes)
 }

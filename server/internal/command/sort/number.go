@@ -1,4 +1,4 @@
-package command
+package sort
 
 import (
 	"bytes"
@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
@@ -17,7 +18,7 @@ func sortScore(s []byte) (float64, bool) {
 	if n, ok := store.ParseInt(s); ok { // fast path: an integer
 		return float64(n), true
 	}
-	if s = TruncateAtNUL(s); len(s) == 0 {
+	if s = command.TruncateAtNUL(s); len(s) == 0 {
 		return 0, true
 	}
 	return parseNumber(bytes.TrimLeft(s, " \t\n\v\f\r"))

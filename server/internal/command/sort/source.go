@@ -1,4 +1,4 @@
-package command
+package sort
 
 import "github.com/ringcache/ringcache/server/internal/storage/store"
 

@@ -1,12 +1,14 @@
-package command
+package sort
 
 import (
 	"bytes"
 	"hash/maphash"
+
+	"github.com/ringcache/ringcache/server/internal/command"
 )
 
 // rejectRepeatedPatterns rejects a SORT that repeats GET patterns too often for n elements of the given length.
-func (s *sorter) rejectRepeatedPatterns(c *Ctx, n, length int) bool {
+func (s *sorter) rejectRepeatedPatterns(c *command.Ctx, n, length int) bool {
 	const header = 16 // approximate RESP framing per element, in bytes; a stored list needs more
 	all := n * (length + header)
 	if all*len(s.get) <= c.Table.Limits.LongReply {
@@ -16,12 +18,12 @@ func (s *sorter) rejectRepeatedPatterns(c *Ctx, n, length int) bool {
 	for i := range names {
 		names[i] = []byte(s.get[i].name())
 	}
-	again := NewRepeatGuard(c)
+	again := command.NewRepeatGuard(c)
 	return again.Reject(&c.Out, names, func([]byte) int { return all })
 }
 
 // tooManyRepeatedResults reports whether duplicate elements, duplicate patterns and misses make GET return too much.
-func (s *sorter) tooManyRepeatedResults(c *Ctx, order []int) bool {
+func (s *sorter) tooManyRepeatedResults(c *command.Ctx, order []int) bool {
 	const header = 5 // approximate RESP framing per element, in bytes
 	patterns, again := make(map[string]struct{}, len(s.get)), make([]bool, len(s.get))
 	for j := range s.get {

@@ -1,8 +1,9 @@
-package command
+package sort
 
 import (
 	"bytes"
 
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
@@ -19,7 +20,7 @@ var arrow = []byte("->")
 
 // parseSortPattern parses a pattern. As in Redis, '*' and "->" are recognized only before the first NUL.
 func parseSortPattern(text []byte) (p sortPattern) {
-	seen := TruncateAtNUL(text)
+	seen := command.TruncateAtNUL(text)
 	if len(seen) == 1 && seen[0] == '#' {
 		return sortPattern{self: true}
 	}
@@ -35,7 +36,7 @@ func parseSortPattern(text []byte) (p sortPattern) {
 }
 
 // patternAllowed reports whether p's keys can be read: they are fetched from other nodes, or share key's slot.
-func patternAllowed(c *Ctx, p *sortPattern, key []byte) bool {
+func patternAllowed(c *command.Ctx, p *sortPattern, key []byte) bool {
 	return c.HasImage != nil || p.within(key, c.SlotOf)
 }
 
@@ -49,7 +50,7 @@ func (p *sortPattern) within(key []byte, slotOf func(key []byte) uint16) bool {
 }
 
 // lookupPattern returns the value that p names for elem, which must be in s's arena. It is valid until the next call.
-func (s *sorter) lookupPattern(c *Ctx, p *sortPattern, elem []byte) (val store.Element, ok bool) {
+func (s *sorter) lookupPattern(c *command.Ctx, p *sortPattern, elem []byte) (val store.Element, ok bool) {
 	if p.self {
 		return store.Element{Str: elem}, true
 	}
@@ -80,13 +81,13 @@ func (s *sorter) lookupPattern(c *Ctx, p *sortPattern, elem []byte) (val store.E
 func firstSortLookup(args [][]byte) string {
 	for i := 2; i < len(args)-1; i++ {
 		switch {
-		case IsWord(args[i], "get"):
+		case command.IsWord(args[i], "get"):
 			return "GET"
-		case IsWord(args[i], "by") && parseSortPattern(args[i+1]).star:
+		case command.IsWord(args[i], "by") && parseSortPattern(args[i+1]).star:
 			return "BY"
-		case IsWord(args[i], "by"), IsWord(args[i], "store"):
+		case command.IsWord(args[i], "by"), command.IsWord(args[i], "store"):
 			i++
-		case IsWord(args[i], "limit"):
+		case command.IsWord(args[i], "limit"):
 			i += 2
 		}
 	}
@@ -97,11 +98,11 @@ func firstSortLookup(args [][]byte) string {
 func patternsLeaveSlot(args [][]byte, slotOf func(key []byte) uint16) bool {
 	for i := 2; i < len(args)-1; i++ {
 		switch {
-		case IsWord(args[i], "limit"):
+		case command.IsWord(args[i], "limit"):
 			i += 2
-		case IsWord(args[i], "store"):
+		case command.IsWord(args[i], "store"):
 			i++
-		case IsWord(args[i], "get"), IsWord(args[i], "by"):
+		case command.IsWord(args[i], "get"), command.IsWord(args[i], "by"):
 			i++
 			if p := parseSortPattern(args[i]); !p.within(args[1], slotOf) {
 				return true

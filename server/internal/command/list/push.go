@@ -1,28 +1,29 @@
-package command
+package list
 
 import (
 	"bytes"
 
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
 // listToRead opens the list in argument 1, or replies with WRONGTYPE. A missing key is an empty list.
-func listToRead(c *Ctx) (l store.List, ok bool) {
+func listToRead(c *command.Ctx) (l store.List, ok bool) {
 	r := c.Ref(1)
 	it := c.LookupRead(r)
-	return c.KS.List(r, it, c.Now), !RejectWrongType(c, it, store.TypeList)
+	return c.KS.List(r, it, c.Now), !command.RejectWrongType(c, it, store.TypeList)
 }
 
 // listToChange opens the list in argument i for writing.
-func listToChange(c *Ctx, i int) (r store.Ref, l store.List, ok bool) {
+func listToChange(c *command.Ctx, i int) (r store.Ref, l store.List, ok bool) {
 	r = c.Ref(i)
 	it := c.LookupWrite(r)
-	return r, c.KS.List(r, it, c.Now), !RejectWrongType(c, it, store.TypeList)
+	return r, c.KS.List(r, it, c.Now), !command.RejectWrongType(c, it, store.TypeList)
 }
 
 // replyElements writes n elements starting at index first, without an array header.
-func replyElements(c *Ctx, l *store.List, first, n int) {
+func replyElements(c *command.Ctx, l *store.List, first, n int) {
 	l.Runs(first, n, func(p store.Packed, pos store.Pos, n int) {
 		for range n {
 			str, num, after := p.Take(pos)
@@ -37,13 +38,13 @@ func replyElements(c *Ctx, l *store.List, first, n int) {
 }
 
 // listCut removes n existing elements from one end, and deletes an emptied key. It emits events, but no effect.
-func listCut(c *Ctx, r store.Ref, l *store.List, left bool, n int) {
-	NotifyRemoval(c, store.EventList, popEvent(left), r, n == l.Len())
+func listCut(c *command.Ctx, r store.Ref, l *store.List, left bool, n int) {
+	command.NotifyRemoval(c, store.EventList, popEvent(left), r, n == l.Len())
 	cutEnd(c, r, l, left, n)
 }
 
 // cutEnd is listCut without its events.
-func cutEnd(c *Ctx, r store.Ref, l *store.List, left bool, n int) {
+func cutEnd(c *command.Ctx, r store.Ref, l *store.List, left bool, n int) {
 	if n == l.Len() {
 		c.KS.Delete(r, l.Item())
 		return
@@ -52,13 +53,13 @@ func cutEnd(c *Ctx, r store.Ref, l *store.List, left bool, n int) {
 	l.Shrink()
 }
 
-func listLpush(c *Ctx)  { pushElements(c, true, false) }
-func listRpush(c *Ctx)  { pushElements(c, false, false) }
-func listLpushx(c *Ctx) { pushElements(c, true, true) }
-func listRpushx(c *Ctx) { pushElements(c, false, true) }
+func lpush(c *command.Ctx)  { pushElements(c, true, false) }
+func rpush(c *command.Ctx)  { pushElements(c, false, false) }
+func lpushx(c *command.Ctx) { pushElements(c, true, true) }
+func rpushx(c *command.Ctx) { pushElements(c, false, true) }
 
 // pushElements implements LPUSH, RPUSH, LPUSHX and RPUSHX.
-func pushElements(c *Ctx, left, ifExists bool) {
+func pushElements(c *command.Ctx, left, ifExists bool) {
 	r, l, ok := listToChange(c, 1)
 	if !ok {
 		return
@@ -67,17 +68,17 @@ func pushElements(c *Ctx, left, ifExists bool) {
 		c.Out.Int(0)
 		return
 	}
-	NotifyWrite(c, store.EventList, pushEvent(left), r, l.Item())
+	command.NotifyWrite(c, store.EventList, pushEvent(left), r, l.Item())
 	l.Push(left, c.Args[2:]...)
-	MarkChanged(c)
+	command.MarkChanged(c)
 	c.Out.Int(int64(l.Len()))
 }
 
-func listLpop(c *Ctx) { popElements(c, true) }
-func listRpop(c *Ctx) { popElements(c, false) }
+func lpop(c *command.Ctx) { popElements(c, true) }
+func rpop(c *command.Ctx) { popElements(c, false) }
 
 // popElements implements LPOP and RPOP.
-func popElements(c *Ctx, left bool) {
+func popElements(c *command.Ctx, left bool) {
 	if len(c.Args) > 3 {
 		c.Out.Error("ERR wrong number of arguments for '" + c.Row.FullName() + "' command")
 		return
@@ -86,7 +87,7 @@ func popElements(c *Ctx, left bool) {
 	if len(c.Args) == 3 {
 		n, ok := store.ParseInt(c.Args[2])
 		if !ok || n < 0 {
-			c.Out.Error(ErrCountPositive)
+			c.Out.Error(command.ErrCountPositive)
 			return
 		}
 		count = n
@@ -107,7 +108,7 @@ func popElements(c *Ctx, left bool) {
 	}
 	if count < 0 {
 		e := listEnd(&l, left)
-		if RejectBytes(c, len(e.Str)) {
+		if command.RejectBytes(c, len(e.Str)) {
 			return
 		}
 		if !c.Applying() { // a replica discards the reply
@@ -116,12 +117,12 @@ func popElements(c *Ctx, left bool) {
 		listCut(c, r, &l, left, 1)
 	} else {
 		n := int(min(count, int64(l.Len())))
-		if RestartSliced(c, n) || rejectListEnd(c, &l, left, n) {
+		if command.RestartSliced(c, n) || rejectListEnd(c, &l, left, n) {
 			return
 		}
 		popListEnd(c, r, l.Item(), left, n)
 	}
-	MarkChanged(c)
+	command.MarkChanged(c)
 }
 
 func listEnd(l *store.List, left bool) store.Element {
@@ -134,14 +135,14 @@ func listEnd(l *store.List, left bool) store.Element {
 }
 
 // rejectListEnd is RejectReply for the n elements at one end.
-func rejectListEnd(c *Ctx, l *store.List, left bool, n int) bool {
-	return RejectReply(c, l.Item().Size()+n*ElementFraming, func() (bytes int) {
+func rejectListEnd(c *command.Ctx, l *store.List, left bool, n int) bool {
+	return command.RejectReply(c, l.Item().Size()+n*command.ElementFraming, func() (bytes int) {
 		first := 0
 		if !left {
 			first = l.Len() - n
 		}
 		l.Scan(first, n, func(e store.Element) bool {
-			bytes += ReplyBytes(e)
+			bytes += command.ReplyBytes(e)
 			return true
 		})
 		return bytes
@@ -149,10 +150,10 @@ func rejectListEnd(c *Ctx, l *store.List, left bool, n int) bool {
 }
 
 // popListEnd removes the n elements at one end, and replies with them, outermost first. Only the reply takes long.
-func popListEnd(c *Ctx, r store.Ref, it store.Item, left bool, n int) {
+func popListEnd(c *command.Ctx, r store.Ref, it store.Item, left bool, n int) {
 	c.Out.Array(n)
 	seen := 0
-	it = InSlices(c, r, it, n, func(it store.Item, n int) {
+	it = command.InSlices(c, r, it, n, func(it store.Item, n int) {
 		switch l := store.ListOf(it); {
 		case c.Applying(): // a replica discards the reply
 		case left:
@@ -169,9 +170,9 @@ func popListEnd(c *Ctx, r store.Ref, it store.Item, left bool, n int) {
 	listCut(c, r, &l, left, n)
 }
 
-func listLinsert(c *Ctx) {
-	before := IsWord(c.Args[2], "before")
-	if !before && !IsWord(c.Args[2], "after") {
+func linsert(c *command.Ctx) {
+	before := command.IsWord(c.Args[2], "before")
+	if !before && !command.IsWord(c.Args[2], "after") {
 		c.Out.Error(resp.ErrSyntax)
 		return
 	}
@@ -183,13 +184,13 @@ func listLinsert(c *Ctx) {
 	case !l.Insert(before, c.Args[3], c.Args[4]):
 		c.Out.Int(-1)
 	default:
-		MarkChanged(c)
-		Notify(c, store.EventList, "linsert", r)
+		command.MarkChanged(c)
+		command.Notify(c, store.EventList, "linsert", r)
 		c.Out.Int(int64(l.Len()))
 	}
 }
 
-func listLset(c *Ctx) {
+func lset(c *command.Ctx) {
 	r, l, ok := listToChange(c, 1)
 	if !ok {
 		return
@@ -198,7 +199,7 @@ func listLset(c *Ctx) {
 		c.Out.Error(resp.ErrNoSuchKey)
 		return
 	}
-	index, ok := IntArg(c, 2)
+	index, ok := command.IntArg(c, 2)
 	if !ok {
 		return
 	}
@@ -212,13 +213,13 @@ func listLset(c *Ctx) {
 	}
 	l.Set(int(index), c.Args[3])
 	l.Shrink()
-	MarkChanged(c)
-	Notify(c, store.EventList, "lset", r)
+	command.MarkChanged(c)
+	command.Notify(c, store.EventList, "lset", r)
 	c.Out.OK()
 }
 
-func listLtrim(c *Ctx) {
-	start, end, ok := RangeArgs(c, 2)
+func ltrim(c *command.Ctx) {
+	start, end, ok := command.RangeArgs(c, 2)
 	if !ok {
 		return
 	}
@@ -231,23 +232,23 @@ func listLtrim(c *Ctx) {
 		return
 	}
 	first, n := clampRange(start, end, l.Len())
-	NotifyRemoval(c, store.EventList, "ltrim", r, n == 0)
+	command.NotifyRemoval(c, store.EventList, "ltrim", r, n == 0)
 	switch size := l.Len(); {
 	case n == 0:
 		c.KS.Delete(r, l.Item())
-		MarkChanged(c)
+		command.MarkChanged(c)
 	case n < size:
 		l.Cut(true, first)
 		l.Cut(false, size-first-n)
 		l.Shrink()
-		MarkChanged(c)
+		command.MarkChanged(c)
 	}
 	c.Out.OK()
 }
 
 // clampRange converts inclusive, possibly negative indexes to an offset and a count within size elements.
 func clampRange(start, end int64, size int) (first, n int) {
-	start = FromStart(start, int64(size))
+	start = command.FromStart(start, int64(size))
 	if end < 0 {
 		end += int64(size)
 	}
@@ -259,9 +260,9 @@ func clampRange(start, end int64, size int) (first, n int) {
 }
 
 // sideArg parses LEFT or RIGHT, or replies with an error.
-func sideArg(c *Ctx, i int) (left, ok bool) { return EitherArg(c, i, "left", "right") }
+func sideArg(c *command.Ctx, i int) (left, ok bool) { return command.EitherArg(c, i, "left", "right") }
 
-func listLmove(c *Ctx) {
+func lmove(c *command.Ctx) {
 	from, ok := sideArg(c, 3)
 	if !ok {
 		return
@@ -271,7 +272,7 @@ func listLmove(c *Ctx) {
 	}
 }
 
-func listRpoplpush(c *Ctx) {
+func rpoplpush(c *command.Ctx) {
 	if !moveElement(c, false, true) {
 		c.Out.Null()
 	}
@@ -279,7 +280,7 @@ func listRpoplpush(c *Ctx) {
 
 // moveElement moves an element from the list in argument 1 to the list in argument 2, and replies with it or an error.
 // If the source is missing, it returns false without replying.
-func moveElement(c *Ctx, fromLeft, toLeft bool) bool {
+func moveElement(c *command.Ctx, fromLeft, toLeft bool) bool {
 	r, l, ok := listToChange(c, 1)
 	if !ok {
 		return true
@@ -289,25 +290,25 @@ func moveElement(c *Ctx, fromLeft, toLeft bool) bool {
 	}
 	to := c.Ref(2)
 	was := c.LookupWrite(to)
-	if RejectWrongType(c, was, store.TypeList) {
+	if command.RejectWrongType(c, was, store.TypeList) {
 		return true
 	}
 	at, e := len(c.Out.B), listEnd(&l, fromLeft)
-	if RejectBytes(c, WithCopy(len(e.Str))) {
+	if command.RejectBytes(c, command.WithCopy(len(e.Str))) {
 		return true
 	}
 	c.ReplyElement(e)
 	stays := l.Len() == 1 && bytes.Equal(c.Args[1], c.Args[2])
-	NotifyWrite(c, store.EventList, pushEvent(toLeft), to, was)
-	NotifyRemoval(c, store.EventList, popEvent(fromLeft), r, l.Len() == 1 && !stays)
+	command.NotifyWrite(c, store.EventList, pushEvent(toLeft), to, was)
+	command.NotifyRemoval(c, store.EventList, popEvent(fromLeft), r, l.Len() == 1 && !stays)
 	if stays {
 		return true
 	}
-	elem := BulkText(c.Out.B[at:])
+	elem := command.BulkText(c.Out.B[at:])
 	cutEnd(c, r, &l, fromLeft, 1)
 	c.Emit(r.Slot, r.DB, popName(fromLeft), r.Key())
-	dst := c.KS.List(to, c.LookupWrite(to), c.Now)    // the pop may have changed the same list
-	pushed := ScratchOf[[1][]byte](c, store.TypeList) // saves an allocation
+	dst := c.KS.List(to, c.LookupWrite(to), c.Now)            // the pop may have changed the same list
+	pushed := command.ScratchOf[[1][]byte](c, store.TypeList) // saves an allocation
 	pushed[0] = elem
 	dst.Push(toLeft, pushed[:]...)
 	pushed[0] = nil

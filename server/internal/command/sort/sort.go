@@ -1,4 +1,5 @@
-package command
+// Package sort implements SORT and SORT_RO, which read lists, sets and sorted sets.
+package sort
 
 import (
 	"bytes"
@@ -6,6 +7,8 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/command/list"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -27,10 +30,10 @@ type sorter struct {
 	noMemory      bool // they do not fit
 	missingImage  bool // a pattern named a key not yet fetched from its node: see Env.HasImage
 
-	elems     []sortElem
-	order     []int  // indexes into elems
-	TextArena        // holds the bytes of elems
-	key       []byte // reused buffer for the key that a pattern names
+	elems             []sortElem
+	order             []int  // indexes into elems
+	command.TextArena        // holds the bytes of elems
+	key               []byte // reused buffer for the key that a pattern names
 }
 
 // sortElem is an element and its sort key.
@@ -45,7 +48,7 @@ var sorterPool = sync.Pool{New: func() any { return new(sorter) }}
 const maxPooledSortElems = 4096
 
 // runSort implements SORT and SORT_RO.
-func runSort(c *Ctx) {
+func runSort(c *command.Ctx) {
 	s := sorterPool.Get().(*sorter)
 	*s = sorter{count: -1, get: s.get[:0], elems: s.elems[:0], order: s.order[:0], TextArena: s.TextArena, key: s.key[:0]}
 	s.Reset()
@@ -72,31 +75,31 @@ func markFromScript(args [][]byte) [][]byte {
 }
 
 // parse reads the options, or replies with an error.
-func (s *sorter) parse(c *Ctx) bool {
+func (s *sorter) parse(c *command.Ctx) bool {
 	s.scripted = c.InScript()
 	for i := 2; i < len(c.Args); i++ {
 		switch arg, left := c.Args[i], len(c.Args)-i-1; {
-		case IsWord(arg, "asc"):
+		case command.IsWord(arg, "asc"):
 			s.desc = false
-		case IsWord(arg, "desc"):
+		case command.IsWord(arg, "desc"):
 			s.desc = true
 		case c.OwnsSlotLocks && string(arg) == sortedForScript:
 			s.scripted = true
-		case IsWord(arg, "alpha"):
+		case command.IsWord(arg, "alpha"):
 			s.alpha = true
-		case IsWord(arg, "limit") && left >= 2:
+		case command.IsWord(arg, "limit") && left >= 2:
 			var ok, ok2 bool
-			if s.offset, ok = IntArg(c, i+1); !ok {
+			if s.offset, ok = command.IntArg(c, i+1); !ok {
 				return false
 			}
-			if s.count, ok2 = IntArg(c, i+2); !ok2 {
+			if s.count, ok2 = command.IntArg(c, i+2); !ok2 {
 				return false
 			}
 			i += 2
-		case IsWord(arg, "store") && left >= 1 && c.Row.Has(Write):
+		case command.IsWord(arg, "store") && left >= 1 && c.Row.Has(command.Write):
 			i++
 			s.dest = i
-		case IsWord(arg, "by") && left >= 1:
+		case command.IsWord(arg, "by") && left >= 1:
 			i++
 			s.by, s.byGiven = parseSortPattern(c.Args[i]), true
 			if !s.by.star {
@@ -105,7 +108,7 @@ func (s *sorter) parse(c *Ctx) bool {
 				c.Out.Error("ERR BY option of SORT denied in Cluster mode.")
 				return false
 			}
-		case IsWord(arg, "get") && left >= 1:
+		case command.IsWord(arg, "get") && left >= 1:
 			i++
 			p := parseSortPattern(c.Args[i])
 			if !patternAllowed(c, &p, c.Args[1]) {
@@ -121,7 +124,7 @@ func (s *sorter) parse(c *Ctx) bool {
 	return true
 }
 
-func (s *sorter) run(c *Ctx) {
+func (s *sorter) run(c *command.Ctx) {
 	r := c.Ref(1)
 	s.slot = r.Slot
 	it := c.LookupRead(r)
@@ -147,13 +150,13 @@ func (s *sorter) run(c *Ctx) {
 		s.offloadLoadAndStore(c, size, first, end)
 		return
 	}
-	if size > 0 && RejectCopy(c, it.Size()/size*copied) {
+	if size > 0 && command.RejectCopy(c, it.Size()/size*copied) {
 		return
 	}
 	offload := false
 	switch {
 	case s.needsLatch():
-		if AwaitTurn(c, copied) {
+		if command.AwaitTurn(c, copied) {
 			return
 		}
 	case s.dest == 0:
@@ -183,8 +186,8 @@ func (s *sorter) run(c *Ctx) {
 	}
 }
 
-func (s *sorter) offloadReply(c *Ctx, first, end int) {
-	c.Offload(func(c *Ctx) { s.finish(c, first, end) })
+func (s *sorter) offloadReply(c *command.Ctx, first, end int) {
+	c.Offload(func(c *command.Ctx) { s.finish(c, first, end) })
 }
 
 const errSortScores = "ERR One or more scores can't be converted into double"
@@ -195,7 +198,7 @@ func (s *sorter) needsLatch() bool {
 }
 
 // finish sorts the loaded elements, and returns or stores those in [first, end).
-func (s *sorter) finish(c *Ctx, first, end int) {
+func (s *sorter) finish(c *command.Ctx, first, end int) {
 	if !s.sortWindow(c, first, end) {
 		c.Out.Error(errSortScores)
 		return
@@ -209,14 +212,14 @@ func (s *sorter) finish(c *Ctx, first, end int) {
 	case s.noMemory:
 		c.Out.Error(resp.ErrOOM)
 	case !ok:
-		c.Out.Error(ErrTooManyRepeats)
+		c.Out.Error(command.ErrTooManyRepeats)
 	default:
 		s.store(c, list)
 	}
 }
 
 // sortWindow sorts at least the range [first, end). It returns false if a sort key is not a number.
-func (s *sorter) sortWindow(c *Ctx, first, end int) bool {
+func (s *sorter) sortWindow(c *command.Ctx, first, end int) bool {
 	if s.unsorted {
 		return true
 	}
@@ -259,7 +262,7 @@ func (s *sorter) load(it store.Item, size, first, end int) (int, int) {
 }
 
 // loadSortKeys computes each element's sort key. It returns false if a numeric key does not parse.
-func (s *sorter) loadSortKeys(c *Ctx) (ok bool) {
+func (s *sorter) loadSortKeys(c *command.Ctx) (ok bool) {
 	ok = true
 	for i := range s.elems {
 		e := &s.elems[i]
@@ -287,9 +290,9 @@ func (s *sorter) loadSortKeys(c *Ctx) (ok bool) {
 
 // mayCopy reports whether one more value that a pattern named fits in memory. Nothing bounds their sum beforehand.
 // A stored result takes the memory a second time.
-func (s *sorter) mayCopy(c *Ctx, value store.Element) bool {
+func (s *sorter) mayCopy(c *command.Ctx, value store.Element) bool {
 	s.copied += len(value.Str)
-	s.noMemory = c.Exceeds(Growth{Allocated: s.copied * (1 + CountTrue(s.dest > 0))})
+	s.noMemory = c.Exceeds(command.Growth{Allocated: s.copied * (1 + command.CountTrue(s.dest > 0))})
 	return !s.noMemory
 }
 
@@ -298,7 +301,7 @@ func (s *sorter) sort(first, end int) {
 	switch {
 	case end <= first:
 	case s.byGiven && end-first < len(s.elems):
-		PartialSort(s.order, first, end-1, func(i, j *int) int { return s.compare(&s.elems[*i], &s.elems[*j]) })
+		command.PartialSort(s.order, first, end-1, func(i, j *int) int { return s.compare(&s.elems[*i], &s.elems[*j]) })
 	default:
 		slices.SortFunc(s.order, func(i, j int) int {
 			if order := s.compare(&s.elems[i], &s.elems[j]); order != 0 {
@@ -318,7 +321,7 @@ func (s *sorter) compare(x, y *sortElem) (order int) {
 	case !s.alpha || !s.byGiven:
 		order = bytes.Compare(x.elem, y.elem)
 	case x.by == nil || y.by == nil:
-		order = CountTrue(x.by != nil) - CountTrue(y.by != nil)
+		order = command.CountTrue(x.by != nil) - command.CountTrue(y.by != nil)
 	default:
 		order = bytes.Compare(x.by, y.by)
 	}
@@ -328,8 +331,8 @@ func (s *sorter) compare(x, y *sortElem) (order int) {
 	return order
 }
 
-func (s *sorter) reply(c *Ctx, order []int) {
-	guard := NewRepeatGuard(c)
+func (s *sorter) reply(c *command.Ctx, order []int) {
+	guard := command.NewRepeatGuard(c)
 	c.Out.Array(len(order) * max(1, len(s.get)))
 	for _, i := range order {
 		if len(s.get) == 0 {
@@ -353,7 +356,7 @@ func (s *sorter) reply(c *Ctx, order []int) {
 
 // list returns the elements to store, or false if too many repeat or they do not fit. A GET miss becomes an empty
 // string.
-func (s *sorter) list(c *Ctx, order []int) (list [][]byte, ok bool) {
+func (s *sorter) list(c *command.Ctx, order []int) (list [][]byte, ok bool) {
 	const (
 		ahead  = 1 << 20 // limit on preallocated elements with several GETs
 		header = 24      // bytes of overhead per element
@@ -380,12 +383,12 @@ func (s *sorter) list(c *Ctx, order []int) (list [][]byte, ok bool) {
 	return list, true
 }
 
-// store writes list to the destination, and replies with its length.
-func (s *sorter) store(c *Ctx, list [][]byte) {
+// store writes elems to the destination, and replies with their number.
+func (s *sorter) store(c *command.Ctx, elems [][]byte) {
 	r := c.Ref(s.dest)
-	if !checkListCapacity(c, r, list) { // GET may have found more than the sorted key holds
+	if !list.CheckCapacity(c, r, elems) { // GET may have found more than the sorted key holds
 		return
 	}
-	storeList(c, r, list)
-	c.Out.Int(int64(len(list)))
+	list.Store(c, r, elems)
+	c.Out.Int(int64(len(elems)))
 }

@@ -1,8 +1,9 @@
-package command
+package list
 
 import (
 	"errors"
 
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/rdb"
 )
@@ -14,7 +15,7 @@ const (
 )
 
 // Encode writes any list as a quicklist of listpacks, like Redis 7.0.
-func (listType) Encode(dst []byte, it store.Item) []byte {
+func (Type) Encode(dst []byte, it store.Item) []byte {
 	l := store.ListOf(it)
 	dst = beginList(dst, l.Chunks())
 	l.EachChunk(func(p store.Packed) { dst = appendListNode(dst, p) })
@@ -22,7 +23,7 @@ func (listType) Encode(dst []byte, it store.Item) []byte {
 }
 
 // EncodeExact equals Encode.
-func (t listType) EncodeExact(dst []byte, it store.Item) []byte { return t.Encode(dst, it) }
+func (t Type) EncodeExact(dst []byte, it store.Item) []byte { return t.Encode(dst, it) }
 
 // beginList appends the header of a quicklist.
 func beginList(dst []byte, nodes int) []byte {
@@ -42,11 +43,11 @@ var (
 	errNode      = errors.New("unknown list node type")
 )
 
-// restoredList holds a list's elements as listpacks, which may alias the payload.
-type restoredList []store.Packed
+// restored holds a list's elements as listpacks, which may alias the payload.
+type restored []store.Packed
 
 // Decode reads and validates a payload.
-func (listType) Decode(code rdb.Type, r *rdb.Reader) (Restored, error) {
+func (Type) Decode(code rdb.Type, r *rdb.Reader) (command.Restored, error) {
 	n := 1
 	if code != rdb.TypeListZiplist {
 		var err error
@@ -54,7 +55,7 @@ func (listType) Decode(code rdb.Type, r *rdb.Reader) (Restored, error) {
 			return nil, err
 		}
 	}
-	var list restoredList
+	var list restored
 	for range n {
 		var err error
 		if list, err = decodeNode(list, code, r); err != nil {
@@ -68,7 +69,7 @@ func (listType) Decode(code rdb.Type, r *rdb.Reader) (Restored, error) {
 }
 
 // decodeNode decodes one node of the given RDB type, and appends its elements to list.
-func decodeNode(list restoredList, code rdb.Type, r *rdb.Reader) (restoredList, error) {
+func decodeNode(list restored, code rdb.Type, r *rdb.Reader) (restored, error) {
 	kind := uint64(nodePlain)
 	if code == rdb.TypeListQuicklist2 {
 		var err error
@@ -103,7 +104,7 @@ func decodeNode(list restoredList, code rdb.Type, r *rdb.Reader) (restoredList, 
 // restoredChunkBytes is the target size of the listpacks that add builds, in bytes.
 const restoredChunkBytes = 4 << 10
 
-func (list restoredList) add(elem []byte) restoredList {
+func (list restored) add(elem []byte) restored {
 	if n := len(list); n > 0 && len(list[n-1])+len(elem) <= restoredChunkBytes {
 		list[n-1] = list[n-1].Append(elem)
 		return list
@@ -111,14 +112,14 @@ func (list restoredList) add(elem []byte) restoredList {
 	return append(list, store.NewPacked(nil).Append(elem))
 }
 
-func (list restoredList) bytes() (n int) {
+func (list restored) bytes() (n int) {
 	for _, run := range list {
 		n += len(run)
 	}
 	return n
 }
 
-func (list restoredList) Create(c *Ctx, r store.Ref, it store.Item, at int64, large bool) store.Item {
+func (list restored) Create(c *command.Ctx, r store.Ref, it store.Item, at int64, large bool) store.Item {
 	l := c.KS.List(r, it, c.Now)
 	if large {
 		l.Grow()
@@ -129,12 +130,12 @@ func (list restoredList) Create(c *Ctx, r store.Ref, it store.Item, at int64, la
 	return c.KS.SetExpire(r, l.Item(), at)
 }
 
-func (list restoredList) BlockBytes() int { return 2 * list.bytes() }
+func (list restored) BlockBytes() int { return 2 * list.bytes() }
 
-func (list restoredList) Build(c *Ctx, slot uint16) *BuiltValue {
+func (list restored) Build(c *command.Ctx, slot uint16) *command.BuiltValue {
 	if !c.KS.IsLargeList(len(list), list.bytes()/2) { // halved to discount the listpack headers
 		return nil
 	}
 	need := func(i int) int { return 2 * len(list[i]) }
-	return BuildValue(c, slot, store.TypeList, len(list), need, func(to *store.Builder, i int) { to.AddChunk(list[i]) })
+	return command.BuildValue(c, slot, store.TypeList, len(list), need, func(to *store.Builder, i int) { to.AddChunk(list[i]) })
 }

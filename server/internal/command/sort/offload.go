@@ -1,19 +1,23 @@
-package command
+package sort
 
-import "github.com/ringcache/ringcache/server/internal/storage/store"
+import (
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/command/list"
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+)
 
 // offloadStore sorts the loaded elements and builds the list on a worker. Any change to the slot invalidates the
 // result, because BY may have read any of its keys.
-func (s *sorter) offloadStore(c *Ctx, first, end int) {
+func (s *sorter) offloadStore(c *command.Ctx, first, end int) {
 	slot := c.SlotOf(c.Args[s.dest])
-	OffloadWriteBySlot(c, func(c *Ctx) any { return s.build(c, slot, first, end) })
+	command.OffloadWriteBySlot(c, func(c *command.Ctx) any { return s.build(c, slot, first, end) })
 }
 
 // offloadLoadAndStore is offloadStore for a SORT that reads no other keys. The worker also loads the elements.
-func (s *sorter) offloadLoadAndStore(c *Ctx, size, first, end int) {
-	row, args, slot := c.Row, CopyArgs(c), c.SlotOf(c.Args[s.dest])
-	OffloadWrite(c, func(c *Ctx) any {
-		if !s.loadIncrementally(c, SetUpWorker(c, row, args), size) {
+func (s *sorter) offloadLoadAndStore(c *command.Ctx, size, first, end int) {
+	row, args, slot := c.Row, command.CopyArgs(c), c.SlotOf(c.Args[s.dest])
+	command.OffloadWrite(c, func(c *command.Ctx) any {
+		if !s.loadIncrementally(c, command.SetUpWorker(c, row, args), size) {
 			return nil
 		}
 		return s.build(c, slot, first, end)
@@ -21,7 +25,7 @@ func (s *sorter) offloadLoadAndStore(c *Ctx, size, first, end int) {
 }
 
 // loadIncrementally copies all elements, latching for one batch at a time. It returns false if the key has changed.
-func (s *sorter) loadIncrementally(c *Ctx, locks store.LockSet, size int) bool {
+func (s *sorter) loadIncrementally(c *command.Ctx, locks store.LockSet, size int) bool {
 	s.elems, s.order = make([]sortElem, 0, size), make([]int, 0, size)
 	keep := func(e store.Element) {
 		s.order = append(s.order, len(s.elems))
@@ -29,16 +33,16 @@ func (s *sorter) loadIncrementally(c *Ctx, locks store.LockSet, size int) bool {
 	}
 	for r, from := c.Ref(1), uint64(0); len(s.elems) < size; {
 		exists := false
-		ok := IfUnchanged(c, locks, func() {
+		ok := command.IfUnchanged(c, locks, func() {
 			it := c.KS.Lookup(r, 0, store.Expired)
 			switch n, _ := sortSize(it); {
 			case n != size: // a handoff may delete the key without changing its version
 				return
 			case it.Type() == store.TypeSet:
 				m := store.MembersOf(it)
-				from, _ = m.Scan(from, SnapshotStep, keep)
+				from, _ = m.Scan(from, command.SnapshotStep, keep)
 			default:
-				sortEach(it, len(s.elems), min(size, len(s.elems)+SnapshotStep), false, keep)
+				sortEach(it, len(s.elems), min(size, len(s.elems)+command.SnapshotStep), false, keep)
 			}
 			exists = true
 		})
@@ -50,25 +54,25 @@ func (s *sorter) loadIncrementally(c *Ctx, locks store.LockSet, size int) bool {
 }
 
 // build sorts the loaded elements and builds the list for slot. On failure it returns nil, and the rerun reports why.
-func (s *sorter) build(c *Ctx, slot uint16, first, end int) any {
+func (s *sorter) build(c *command.Ctx, slot uint16, first, end int) any {
 	if !s.sortWindow(c, first, end) {
 		return nil
 	}
-	if list, ok := s.list(c, s.order[first:end]); ok {
-		return buildList(c, slot, list)
+	if elems, ok := s.list(c, s.order[first:end]); ok {
+		return list.Build(c, slot, elems)
 	}
 	return nil
 }
 
 // StorePrepared stores the list that a worker has prepared, and reports whether there was one.
-func (s *sorter) storePrepared(c *Ctx) bool {
-	switch v := PreparedValue(c).(type) {
-	case *BuiltValue:
+func (s *sorter) storePrepared(c *command.Ctx) bool {
+	switch v := command.PreparedValue(c).(type) {
+	case *command.BuiltValue:
 		r := c.Ref(s.dest)
 		it := c.LookupWrite(r)
-		NotifyStore(c, c.Row, r, it, false)
-		DeleteIfExists(c, r, it)
-		PutBuilt(c, r, v, 0)
+		command.NotifyStore(c, c.Row, r, it, false)
+		command.DeleteIfExists(c, r, it)
+		command.PutBuilt(c, r, v, 0)
 		c.Out.Int(int64(v.Len()))
 	case [][]byte:
 		s.store(c, v)

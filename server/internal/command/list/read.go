@@ -1,19 +1,20 @@
-package command
+package list
 
 import (
 	"math"
 
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-func listLlen(c *Ctx) {
+func llen(c *command.Ctx) {
 	if l, ok := listToRead(c); ok {
 		c.Out.Int(int64(l.Len()))
 	}
 }
 
-func listLindex(c *Ctx) {
+func lindex(c *command.Ctx) {
 	l, ok := listToRead(c)
 	if !ok {
 		return
@@ -22,7 +23,7 @@ func listLindex(c *Ctx) {
 		c.Out.Null()
 		return
 	}
-	index, ok := IntArg(c, 2)
+	index, ok := command.IntArg(c, 2)
 	if !ok {
 		return
 	}
@@ -38,8 +39,8 @@ func listLindex(c *Ctx) {
 	c.ReplyElement(e)
 }
 
-func listLrange(c *Ctx) {
-	start, end, ok := RangeArgs(c, 2)
+func lrange(c *command.Ctx) {
+	start, end, ok := command.RangeArgs(c, 2)
 	if !ok {
 		return
 	}
@@ -48,7 +49,7 @@ func listLrange(c *Ctx) {
 		return
 	}
 	first, n := clampRange(start, end, l.Len())
-	if replyListIncrementally(c, &l, first, n) {
+	if replyIncrementally(c, &l, first, n) {
 		return
 	}
 	c.Out.Array(n)
@@ -70,7 +71,7 @@ type posOptions struct {
 	maxLen int64 // MAXLEN: the most elements to compare; 0 for no limit
 }
 
-func parsePosOptions(c *Ctx) (o posOptions, ok bool) {
+func parsePosOptions(c *command.Ctx) (o posOptions, ok bool) {
 	o = posOptions{rank: 1, count: -1}
 	for i := 3; i < len(c.Args); i += 2 {
 		arg := c.Args[i]
@@ -79,8 +80,8 @@ func parsePosOptions(c *Ctx) (o posOptions, ok bool) {
 			return o, false
 		}
 		switch {
-		case IsWord(arg, "rank"):
-			if o.rank, ok = IntArg(c, i+1); !ok {
+		case command.IsWord(arg, "rank"):
+			if o.rank, ok = command.IntArg(c, i+1); !ok {
 				return o, false
 			}
 			if o.rank == 0 {
@@ -91,11 +92,11 @@ func parsePosOptions(c *Ctx) (o posOptions, ok bool) {
 				c.Out.Error(errPosRankRange)
 				return o, false
 			}
-		case IsWord(arg, "count"):
+		case command.IsWord(arg, "count"):
 			if o.count, ok = notNegative(c, i+1, errPosCount); !ok {
 				return o, false
 			}
-		case IsWord(arg, "maxlen"):
+		case command.IsWord(arg, "maxlen"):
 			if o.maxLen, ok = notNegative(c, i+1, errPosMaxLen); !ok {
 				return o, false
 			}
@@ -108,7 +109,7 @@ func parsePosOptions(c *Ctx) (o posOptions, ok bool) {
 }
 
 // notNegative parses argument i as a non-negative integer, or replies with errText.
-func notNegative(c *Ctx, i int, errText string) (int64, bool) {
+func notNegative(c *command.Ctx, i int, errText string) (int64, bool) {
 	n, ok := store.ParseInt(c.Args[i])
 	if !ok || n < 0 {
 		c.Out.Error(errText)
@@ -117,7 +118,7 @@ func notNegative(c *Ctx, i int, errText string) (int64, bool) {
 	return n, true
 }
 
-func listLpos(c *Ctx) {
+func lpos(c *command.Ctx) {
 	o, ok := parsePosOptions(c)
 	if !ok {
 		return
@@ -148,7 +149,7 @@ func listLpos(c *Ctx) {
 				}
 				c.Out.Int(int64(index))
 				found++
-				more = int64(found) != most && c.Out.Admits(ElementFraming) // numbers are not metered by themselves
+				more = int64(found) != most && c.Out.Admits(command.ElementFraming) // numbers alone are not metered
 			}
 		}
 		i++
@@ -167,8 +168,8 @@ func listLpos(c *Ctx) {
 	}
 }
 
-func listLmpop(c *Ctx) {
-	keys, left, count, ok := MpopArgs(c, 1, "left", "right")
+func lmpop(c *command.Ctx) {
+	keys, left, count, ok := command.MpopArgs(c, 1, "left", "right")
 	if ok && !listMpop(c, 2, keys, left, count) {
 		c.Out.NullArray()
 	}
@@ -176,7 +177,7 @@ func listLmpop(c *Ctx) {
 
 // listMpop pops up to count elements from the first non-empty list among the keys starting at argument i. If all are
 // empty, it returns false without replying.
-func listMpop(c *Ctx, i, keys int, left bool, count int64) bool {
+func listMpop(c *command.Ctx, i, keys int, left bool, count int64) bool {
 	for ; keys > 0; i, keys = i+1, keys-1 {
 		r, l, ok := listToChange(c, i)
 		if !ok {
@@ -192,9 +193,9 @@ func listMpop(c *Ctx, i, keys int, left bool, count int64) bool {
 }
 
 // mpopList pops from an existing list, and replies with its key and the elements.
-func mpopList(c *Ctx, r store.Ref, l *store.List, left bool, count int64) {
+func mpopList(c *command.Ctx, r store.Ref, l *store.List, left bool, count int64) {
 	n := int(min(count, int64(l.Len())))
-	if RestartSliced(c, n) || rejectListEnd(c, l, left, n) {
+	if command.RestartSliced(c, n) || rejectListEnd(c, l, left, n) {
 		return
 	}
 	c.Out.Array(2)
@@ -203,16 +204,16 @@ func mpopList(c *Ctx, r store.Ref, l *store.List, left bool, count int64) {
 	c.ReplicateAs(r.Slot, r.DB, popName(left), r.Key(), c.FormatInt(int64(n)))
 }
 
-func replyListIncrementally(c *Ctx, l *store.List, first, n int) bool {
-	if n < OffloadThreshold {
+func replyIncrementally(c *command.Ctx, l *store.List, first, n int) bool {
+	if n < command.OffloadThreshold {
 		return false
 	}
 	at := 0
-	return ReplyIncrementally(c, n, l.Len(), func(c *Ctx, it store.Item) bool {
+	return command.ReplyIncrementally(c, n, l.Len(), func(c *command.Ctx, it store.Item) bool {
 		if at == 0 {
 			c.Out.Array(n)
 		}
-		l, some := store.ListOf(it), min(StepElements, n-at)
+		l, some := store.ListOf(it), min(command.StepElements, n-at)
 		replyElements(c, &l, first+at, some)
 		at += some
 		return at == n

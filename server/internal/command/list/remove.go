@@ -1,10 +1,11 @@
-package command
+package list
 
 import (
 	"bytes"
 	"fmt"
 	"math"
 
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -13,11 +14,11 @@ import (
 // first skip elements do not match. Otherwise it would scan them again for every slice.
 
 // longScan is the length of a list that takes a few milliseconds to search.
-const longScan = 4 * OffloadThreshold
+const longScan = 4 * command.OffloadThreshold
 
-var lremName, skipMark = []byte("LREM"), []byte(SkipHintMark)
+var lremName, skipMark = []byte("LREM"), []byte(command.SkipHintMark)
 
-func listLrem(c *Ctx) {
+func lrem(c *command.Ctx) {
 	text, hint := c.Args[2], []byte(nil)
 	if c.Applying() {
 		text, hint, _ = bytes.Cut(text, skipMark)
@@ -37,25 +38,25 @@ func listLrem(c *Ctx) {
 		most = math.MaxInt
 	}
 	switch {
-	case l.Len() < longScan || c.Applying() || c.SkipHints == nil || !c.SkipHints() || countMatches(&l, back, 0, OffloadThreshold, most, c.Args[3]) == most:
+	case l.Len() < longScan || c.Applying() || c.SkipHints == nil || !c.SkipHints() || countMatches(&l, back, 0, command.OffloadThreshold, most, c.Args[3]) == most:
 		skip, _ := store.ParseInt(hint)
 		if removed = l.RemoveAfter(int(skip), int(count), c.Args[3]); removed > 0 {
-			MarkChanged(c)
+			command.MarkChanged(c)
 			tidyList(c, r, &l)
 		}
-	case RestartSliced(c, l.Len()):
+	case command.RestartSliced(c, l.Len()):
 		return
 	default:
 		removed = removeInSlices(c, r, &l, back, most)
 	}
 	if removed > 0 && c.KS.Events() != nil {
-		NotifyRemoval(c, store.EventList, "lrem", r, !c.KS.Lookup(r, c.Now, store.Expired).Exists())
+		command.NotifyRemoval(c, store.EventList, "lrem", r, !c.KS.Lookup(r, c.Now, store.Expired).Exists())
 	}
 	c.Out.Int(int64(removed))
 }
 
 // tidyList deletes or shrinks a list after a removal.
-func tidyList(c *Ctx, r store.Ref, l *store.List) {
+func tidyList(c *command.Ctx, r store.Ref, l *store.List) {
 	if l.Len() == 0 {
 		c.KS.Delete(r, l.Item())
 	} else {
@@ -81,9 +82,9 @@ func countMatches(l *store.List, back bool, skip, n, most int, elem []byte) (fou
 	return found
 }
 
-func removeInSlices(c *Ctx, r store.Ref, all *store.List, back bool, most int) (removed int) {
+func removeInSlices(c *command.Ctx, r store.Ref, all *store.List, back bool, most int) (removed int) {
 	skip, elem := 0, c.Args[3]
-	InSlices(c, r, all.Item(), all.Len(), func(it store.Item, n int) {
+	command.InSlices(c, r, all.Item(), all.Len(), func(it store.Item, n int) {
 		l := c.KS.List(r, it, c.Now)
 		found := countMatches(&l, back, skip, n, most-removed, elem)
 		if count := found; found > 0 {

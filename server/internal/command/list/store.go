@@ -1,24 +1,25 @@
-package command
+package list
 
 import (
 	"github.com/ringcache/ringcache/internal/longcopy"
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// buildList builds a list on a worker, and returns a *BuiltValue, or nil if the shard is full. It returns elems instead
+// Build builds a list on a worker, and returns a *BuiltValue, or nil if the shard is full. It returns elems instead
 // if the list is small, or does not fit: it is then built or refused when it is stored.
-func buildList(c *Ctx, slot uint16, elems [][]byte) any {
-	if len(elems) < OffloadThreshold || !c.KS.IsLargeList(len(elems), len(elems)) || c.ExceedsResult(listBytes(elems)) {
+func Build(c *command.Ctx, slot uint16, elems [][]byte) any {
+	if len(elems) < command.OffloadThreshold || !c.KS.IsLargeList(len(elems), len(elems)) || c.ExceedsResult(listBytes(elems)) {
 		return elems
 	}
-	b := BuildValue(c, slot, store.TypeList, len(elems), func(i int) int { return store.BlocksFor(len(elems[i])) },
+	b := command.BuildValue(c, slot, store.TypeList, len(elems), func(i int) int { return store.BlocksFor(len(elems[i])) },
 		func(to *store.Builder, i int) { to.Push(elems[i]) })
 	if b == nil {
 		return nil
 	}
 	if c.KS.HasSink() {
-		var runs restoredList
+		var runs restored
 		for _, e := range elems {
 			runs = runs.add(e)
 		}
@@ -31,10 +32,10 @@ func buildList(c *Ctx, slot uint16, elems [][]byte) any {
 	return b
 }
 
-// storeList overwrites the key with elems, or deletes it if there are none. elems must not point into the keyspace.
-func storeList(c *Ctx, r store.Ref, elems [][]byte) {
+// Store overwrites the key with elems, or deletes it if there are none. elems must not point into the keyspace.
+func Store(c *command.Ctx, r store.Ref, elems [][]byte) {
 	it := c.LookupWrite(r)
-	NotifyStore(c, c.Row, r, it, len(elems) == 0)
+	command.NotifyStore(c, c.Row, r, it, len(elems) == 0)
 	if len(elems) == 0 {
 		if it.Exists() {
 			c.Del(r, it)
@@ -47,12 +48,12 @@ func storeList(c *Ctx, r store.Ref, elems [][]byte) {
 	}
 	l := c.KS.List(r, it, c.Now)
 	l.Push(false, elems...)
-	EmitValue(c, r, l.Item())
+	command.EmitValue(c, r, l.Item())
 }
 
-// checkListCapacity reports whether a new list of these elements fits, and replies with an error if not.
-func checkListCapacity(c *Ctx, r store.Ref, elements [][]byte) bool {
-	if RejectResult(c, listBytes(elements)) {
+// CheckCapacity reports whether a new list of these elements fits, and replies with an error if not.
+func CheckCapacity(c *command.Ctx, r store.Ref, elements [][]byte) bool {
+	if command.RejectResult(c, listBytes(elements)) {
 		return false
 	}
 	n := 0

@@ -13,14 +13,18 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command/hll"
 	"github.com/ringcache/ringcache/server/internal/command/json"
 	"github.com/ringcache/ringcache/server/internal/command/list"
+	"github.com/ringcache/ringcache/server/internal/command/set"
 	"github.com/ringcache/ringcache/server/internal/command/sort"
 	"github.com/ringcache/ringcache/server/internal/command/stream"
+	"github.com/ringcache/ringcache/server/internal/command/zset"
 )
 
 var coreTypes = []command.CoreType{
 	hash.Type{},
 	list.Type{},
+	set.Type{},
 	stream.Type{},
+	zset.Type{},
 }
 
 var valueTypes = []command.ValueType{

@@ -7,6 +7,7 @@ import (
 	"unsafe"
 
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/command/zset"
 	"github.com/ringcache/ringcache/server/internal/datatype/geo"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
@@ -45,7 +46,7 @@ func runSearch(c *command.Ctx, source int, kind searchKind) {
 	}
 	f := resultsPool.Get().(*searchResults)
 	if q.it.Exists() {
-		if q.dest > 0 && command.StorePrepared(c, c.Ref(q.dest)) || q.rejectExcessiveWork(c) {
+		if q.dest > 0 && zset.StorePrepared(c, c.Ref(q.dest)) || q.rejectExcessiveWork(c) {
 			return
 		}
 		if f.copyForOffload(c, &q, source) {
@@ -188,7 +189,7 @@ func storeResults(c *command.Ctx, q *query, f *searchResults) {
 	for i := range f.list {
 		names += len(f.list[i].member)
 	}
-	if command.RejectResult(c, command.ScoredBytes(len(f.list), names)) {
+	if command.RejectResult(c, zset.ScoredBytes(len(f.list), names)) {
 		return
 	}
 	for i := range f.list {

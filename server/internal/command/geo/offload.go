@@ -2,6 +2,7 @@ package geo
 
 import (
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/command/zset"
 	"github.com/ringcache/ringcache/server/internal/datatype/geo"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
@@ -113,7 +114,7 @@ func offloadSearch(c *command.Ctx, q query, f *searchResults) {
 					members[i].Score = f.list[i].dist / q.shape.Unit
 				}
 			}
-			return command.BuildZset(c, slot, members)
+			return zset.Build(c, slot, members)
 		})
 		return
 	}

@@ -1,18 +1,19 @@
-package command
+package zset
 
 import (
 	"math"
 	"strconv"
 
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
 // popScores pops the n lowest (or highest) members of a sorted set, which must exist, and calls fn for each first.
 // Multi-key commands replicate as ZPOPMIN or ZPOPMAX.
-func popScores(c *Ctx, r store.Ref, it store.Item, fromMax bool, n int, fn memberReply) {
+func popScores(c *command.Ctx, r store.Ref, it store.Item, fromMax bool, n int, fn memberReply) {
 	seen := 0
-	it = InSlices(c, r, it, n, func(it store.Item, n int) {
+	it = command.InSlices(c, r, it, n, func(it store.Item, n int) {
 		if c.Applying() { // a replica discards the reply
 			return
 		}
@@ -29,22 +30,22 @@ func popScores(c *Ctx, r store.Ref, it store.Item, fromMax bool, n int, fn membe
 	if fromMax {
 		rank = z.Len() - n
 	}
-	if cutScores(c, &z, r, rank, n, zpopEvent(fromMax)); c.ReplicatesByValue() && n < OffloadThreshold {
+	if cutScores(c, &z, r, rank, n, zpopEvent(fromMax)); c.ReplicatesByValue() && n < command.OffloadThreshold {
 		c.Emit(r.Slot, r.DB, zsetPopName(fromMax), r.Key(), c.FormatInt(int64(n)))
 	}
 }
 
 // rejectScoresEnd is RejectReply for the n lowest (or highest) members.
-func rejectScoresEnd(c *Ctx, it store.Item, fromMax bool, n int) bool {
+func rejectScoresEnd(c *command.Ctx, it store.Item, fromMax bool, n int) bool {
 	const scoreBytes = 16
-	return RejectReply(c, it.Size()+n*ElementFraming, func() (bytes int) {
+	return command.RejectReply(c, it.Size()+n*command.ElementFraming, func() (bytes int) {
 		s, rank := store.ScoresOf(it), 0
 		if fromMax {
 			rank = s.Len() - n
 		}
 		members := s.Range(rank, n, false)
 		for e, _, ok := members.Next(); ok; e, _, ok = members.Next() {
-			bytes += ReplyBytes(e) + scoreBytes
+			bytes += command.ReplyBytes(e) + scoreBytes
 		}
 		return bytes
 	})
@@ -54,47 +55,47 @@ var zremrangebyrankName = []byte("ZREMRANGEBYRANK")
 
 // cutScores removes n members from rank upwards, deletes an emptied key, and emits the keyspace event. If n is below
 // OffloadThreshold, a command that replicates by value must emit its own effect.
-func cutScores(c *Ctx, z *store.Zset, r store.Ref, rank, n int, event string) {
+func cutScores(c *command.Ctx, z *store.Zset, r store.Ref, rank, n int, event string) {
 	if n == 0 {
 		return
 	}
-	NotifyRemoval(c, store.EventZset, event, r, n == z.Len())
+	command.NotifyRemoval(c, store.EventZset, event, r, n == z.Len())
 	cut := func(it store.Item, some int) {
 		if z := c.KS.OpenZset(r, it, c.Now); some == z.Len() {
 			c.KS.Delete(r, it)
 		} else {
 			z.RemoveRange(rank, some)
 		}
-		if n >= OffloadThreshold {
+		if n >= command.OffloadThreshold {
 			c.ReplicateAs(r.Slot, r.DB, zremrangebyrankName, r.Key(), []byte(strconv.Itoa(rank)), []byte(strconv.Itoa(rank+some-1)))
 		} else if !c.ReplicatesByValue() {
-			MarkChanged(c)
+			command.MarkChanged(c)
 		}
 	}
 	if n == z.Len() {
 		cut(z.Item(), n) // frees the members lazily
 	} else {
-		InSlices(c, r, z.Item(), n, cut)
+		command.InSlices(c, r, z.Item(), n, cut)
 	}
 }
 
 // memberReply writes one member, and perhaps its score.
-type memberReply func(c *Ctx, e store.Element, score float64)
+type memberReply func(c *command.Ctx, e store.Element, score float64)
 
 // replyScored writes a member and its score as two elements.
-func replyScored(c *Ctx, e store.Element, score float64) {
+func replyScored(c *command.Ctx, e store.Element, score float64) {
 	c.ReplyElement(e)
 	c.Out.Double(score)
 }
 
 // replyScoredPair writes a member and its score as a nested array.
-func replyScoredPair(c *Ctx, e store.Element, score float64) {
+func replyScoredPair(c *command.Ctx, e store.Element, score float64) {
 	c.Out.Array(2)
 	replyScored(c, e, score)
 }
 
 // scoredArray writes the header for n members with scores, and returns their writer: flat in RESP2, pairs in RESP3.
-func scoredArray(c *Ctx, n int) memberReply {
+func scoredArray(c *command.Ctx, n int) memberReply {
 	if c.Out.Proto == 3 {
 		c.Out.Array(n)
 		return replyScoredPair
@@ -103,13 +104,13 @@ func scoredArray(c *Ctx, n int) memberReply {
 	return replyScored
 }
 
-// zsetPopMin implements ZPOPMIN.
-func zsetPopMin(c *Ctx) { popEnd(c, false) }
+// zpopmin implements ZPOPMIN.
+func zpopmin(c *command.Ctx) { popEnd(c, false) }
 
-// zsetPopMax implements ZPOPMAX.
-func zsetPopMax(c *Ctx) { popEnd(c, true) }
+// zpopmax implements ZPOPMAX.
+func zpopmax(c *command.Ctx) { popEnd(c, true) }
 
-func popEnd(c *Ctx, fromMax bool) {
+func popEnd(c *command.Ctx, fromMax bool) {
 	if len(c.Args) > 3 {
 		c.Out.Error(resp.ErrSyntax)
 		return
@@ -118,20 +119,20 @@ func popEnd(c *Ctx, fromMax bool) {
 	if len(c.Args) == 3 {
 		n, ok := store.ParseInt(c.Args[2])
 		if !ok || n < 0 {
-			c.Out.Error(ErrCountPositive)
+			c.Out.Error(command.ErrCountPositive)
 			return
 		}
 		count = n
 	}
 	r := c.Ref(1)
 	it := c.LookupWrite(r)
-	if RejectWrongType(c, it, store.TypeZset) {
+	if command.RejectWrongType(c, it, store.TypeZset) {
 		return
 	}
 	s := store.ScoresOf(it)
 	n := int(min(count, int64(s.Len())))
 	switch {
-	case RestartSliced(c, n):
+	case command.RestartSliced(c, n):
 	case n == 0:
 		c.Out.Array(0)
 	case rejectScoresEnd(c, it, fromMax, n):
@@ -143,9 +144,9 @@ func popEnd(c *Ctx, fromMax bool) {
 	}
 }
 
-// zsetMPop implements ZMPOP.
-func zsetMPop(c *Ctx) {
-	keys, fromMax, count, ok := MpopArgs(c, 1, "max", "min")
+// zmpop implements ZMPOP.
+func zmpop(c *command.Ctx) {
+	keys, fromMax, count, ok := command.MpopArgs(c, 1, "max", "min")
 	if !ok {
 		return
 	}
@@ -155,7 +156,7 @@ func zsetMPop(c *Ctx) {
 		if !it.Exists() {
 			continue
 		}
-		if !RejectWrongType(c, it, store.TypeZset) {
+		if !command.RejectWrongType(c, it, store.TypeZset) {
 			mpopFrom(c, r, it, fromMax, count)
 		}
 		return
@@ -164,10 +165,10 @@ func zsetMPop(c *Ctx) {
 }
 
 // mpopFrom pops from an existing sorted set, and replies with its key and the members.
-func mpopFrom(c *Ctx, r store.Ref, it store.Item, fromMax bool, count int64) {
+func mpopFrom(c *command.Ctx, r store.Ref, it store.Item, fromMax bool, count int64) {
 	s := store.ScoresOf(it)
 	n := int(min(count, int64(s.Len())))
-	if RestartSliced(c, n) || rejectScoresEnd(c, it, fromMax, n) {
+	if command.RestartSliced(c, n) || rejectScoresEnd(c, it, fromMax, n) {
 		return
 	}
 	c.Out.Array(2)
@@ -176,8 +177,8 @@ func mpopFrom(c *Ctx, r store.Ref, it store.Item, fromMax bool, count int64) {
 	popScores(c, r, it, fromMax, n, replyScoredPair)
 }
 
-// zsetRandom implements ZRANDMEMBER.
-func zsetRandom(c *Ctx) {
+// zrandmember implements ZRANDMEMBER.
+func zrandmember(c *command.Ctx) {
 	if len(c.Args) == 2 {
 		if s, ok := zsetToRead(c, 1); ok && s.Len() == 0 {
 			c.Out.Null()
@@ -187,20 +188,20 @@ func zsetRandom(c *Ctx) {
 		}
 		return
 	}
-	count, ok := IntArg(c, 2)
+	count, ok := command.IntArg(c, 2)
 	if !ok {
 		return
 	}
-	withScores := len(c.Args) == 4 && IsWord(c.Args[3], "withscores")
+	withScores := len(c.Args) == 4 && command.IsWord(c.Args[3], "withscores")
 	switch {
 	case count == math.MinInt64:
-		c.Out.Error(ErrCountRange)
+		c.Out.Error(command.ErrCountRange)
 		return
 	case len(c.Args) > 4 || len(c.Args) == 4 && !withScores:
 		c.Out.Error(resp.ErrSyntax)
 		return
 	case withScores && (count > math.MaxInt64/2 || count < -(math.MaxInt64/2)):
-		c.Out.Error(ErrCountRepeats)
+		c.Out.Error(command.ErrCountRepeats)
 		return
 	}
 	s, ok := zsetToRead(c, 1)
@@ -212,7 +213,7 @@ func zsetRandom(c *Ctx) {
 	case count < 0:
 		randomScoredRepeats(c, &s, -count, withScores)
 	case count >= int64(size):
-		if !replyZsetIncrementally(c, &s, 0, size, true, withScores) {
+		if !replyIncrementally(c, &s, 0, size, true, withScores) {
 			replyRange(c, &s, 0, size, true, withScores) // descending, as in Redis
 		}
 	default:
@@ -220,22 +221,22 @@ func zsetRandom(c *Ctx) {
 	}
 }
 
-func randomScored(c *Ctx, s *store.Scores) (store.Element, float64) {
+func randomScored(c *command.Ctx, s *store.Scores) (store.Element, float64) {
 	it := s.Range(c.KS.RandomBelow(s.Len()), 1, false)
 	e, f, _ := it.Next()
 	return e, f
 }
 
 // membersArray writes the header for n members, and returns their writer.
-func membersArray(c *Ctx, n int, withScores bool) memberReply {
-	ReplyMembersHeader(c, n, withScores)
+func membersArray(c *command.Ctx, n int, withScores bool) memberReply {
+	command.ReplyMembersHeader(c, n, withScores)
 	return memberWriter(c, withScores)
 }
 
-func memberWriter(c *Ctx, withScores bool) memberReply {
+func memberWriter(c *command.Ctx, withScores bool) memberReply {
 	switch {
 	case !withScores:
-		return func(c *Ctx, e store.Element, _ float64) { c.ReplyElement(e) }
+		return func(c *command.Ctx, e store.Element, _ float64) { c.ReplyElement(e) }
 	case c.Out.Proto == 3:
 		return replyScoredPair
 	}
@@ -243,12 +244,12 @@ func memberWriter(c *Ctx, withScores bool) memberReply {
 }
 
 // randomScoredRepeats replies with n random members, which may repeat. The limits are those of SRANDMEMBER.
-func randomScoredRepeats(c *Ctx, s *store.Scores, n int64, withScores bool) {
-	if n > MaxRandomCount {
-		c.Out.Error(ErrCountRepeats)
+func randomScoredRepeats(c *command.Ctx, s *store.Scores, n int64, withScores bool) {
+	if n > command.MaxRandomCount {
+		c.Out.Error(command.ErrCountRepeats)
 		return
 	}
-	if sampleZsetIncrementally(c, s, int(n), true, withScores) {
+	if sampleIncrementally(c, s, int(n), true, withScores) {
 		return
 	}
 	type scored struct {
@@ -262,9 +263,9 @@ func randomScoredRepeats(c *Ctx, s *store.Scores, n int64, withScores bool) {
 			all = append(all, scored{e, f})
 		}
 	}
-	BeginRandomReply(c)
+	command.BeginRandomReply(c)
 	reply := membersArray(c, int(n), withScores)
-	for i := int64(0); i < n && RandomReplyFits(c); i++ {
+	for i := int64(0); i < n && command.RandomReplyFits(c); i++ {
 		if all != nil {
 			m := all[c.KS.RandomBelow(len(all))]
 			reply(c, m.e, m.f)
@@ -273,14 +274,14 @@ func randomScoredRepeats(c *Ctx, s *store.Scores, n int64, withScores bool) {
 			reply(c, e, f)
 		}
 	}
-	EndRandomReply(c)
+	command.EndRandomReply(c)
 }
 
 // randomScoredDistinct replies with n distinct random members. n must be below the set's size.
-func randomScoredDistinct(c *Ctx, s *store.Scores, n int, withScores bool) {
+func randomScoredDistinct(c *command.Ctx, s *store.Scores, n int, withScores bool) {
 	const share = 4 // scan the whole set if at least 1/share of it is wanted
 	size := s.Len()
-	if sampleZsetIncrementally(c, s, n, false, withScores) {
+	if sampleIncrementally(c, s, n, false, withScores) {
 		return
 	}
 	reply := membersArray(c, n, withScores)

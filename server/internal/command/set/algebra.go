@@ -1,10 +1,12 @@
-package command
+package set
 
 import (
 	"math"
 	"slices"
 
 	"github.com/ringcache/ringcache/internal/longcopy"
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/command/algebra"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -18,12 +20,12 @@ import (
 // Where possible, results go straight into the reply. A stored result is built in its key's shard, to avoid a copy.
 
 // operandSets returns the sets in c.Args[first:end], or replies with an error. Missing keys are empty sets.
-func operandSets(c *Ctx, first, end int) (sets []store.Members, ok bool) {
+func operandSets(c *command.Ctx, first, end int) (sets []store.Members, ok bool) {
 	return operandSetsIn(make([]store.Members, 0, end-first), c, first, end)
 }
 
 // operandSetsIn is operandSets with an empty buffer for the result.
-func operandSetsIn(sets []store.Members, c *Ctx, first, end int) (_ []store.Members, ok bool) {
+func operandSetsIn(sets []store.Members, c *command.Ctx, first, end int) (_ []store.Members, ok bool) {
 	for i := first; i < end; i++ {
 		m, ok := setToRead(c, i)
 		if !ok {
@@ -31,7 +33,7 @@ func operandSetsIn(sets []store.Members, c *Ctx, first, end int) (_ []store.Memb
 		}
 		sets = append(sets, m)
 	}
-	return sets, !RejectRepeatedKeys(c, first, end, func(n int) int { return sets[n].Len() })
+	return sets, !command.RejectRepeatedKeys(c, first, end, func(n int) int { return sets[n].Len() })
 }
 
 func bySize(a, b store.Members) int { return a.Len() - b.Len() }
@@ -51,7 +53,7 @@ func intersect(sets []store.Members, fn func(store.Element) bool) {
 }
 
 // replyCounted replies with the members that each yields, and inserts their count afterwards.
-func replyCounted(c *Ctx, each func(fn func(store.Element) bool)) {
+func replyCounted(c *command.Ctx, each func(fn func(store.Element) bool)) {
 	start, n := len(c.Out.B), 0
 	each(func(e store.Element) bool {
 		c.ReplyElement(e)
@@ -61,8 +63,8 @@ func replyCounted(c *Ctx, each func(fn func(store.Element) bool)) {
 	c.Out.InsertSet(start, n)
 }
 
-// setInter implements SINTER.
-func setInter(c *Ctx) {
+// sinter implements SINTER.
+func sinter(c *command.Ctx) {
 	sets, ok := operandSets(c, 1, len(c.Args))
 	if !ok {
 		return
@@ -71,14 +73,14 @@ func setInter(c *Ctx) {
 		replySet(c, &sets[0])
 		return
 	}
-	if offloadSetOperation(c, opInter, sets, 1, 0) {
+	if offloadSetOperation(c, algebra.Inter, sets, 1, 0) {
 		return
 	}
 	replyCounted(c, func(fn func(store.Element) bool) { intersect(sets, fn) })
 }
 
-// setInterCard implements SINTERCARD.
-func setInterCard(c *Ctx) {
+// sintercard implements SINTERCARD.
+func sintercard(c *command.Ctx) {
 	keys, ok := store.ParseInt(c.Args[1])
 	switch {
 	case !ok || keys < 1:
@@ -91,7 +93,7 @@ func setInterCard(c *Ctx) {
 	end := 2 + int(keys)
 	limit := int64(0)
 	for i := end; i < len(c.Args); i += 2 {
-		if !IsWord(c.Args[i], "limit") || i+1 == len(c.Args) {
+		if !command.IsWord(c.Args[i], "limit") || i+1 == len(c.Args) {
 			c.Out.Error(resp.ErrSyntax)
 			return
 		}
@@ -105,7 +107,7 @@ func setInterCard(c *Ctx) {
 	if !ok {
 		return
 	}
-	if offloadSetOperation(c, opCard, sets, 2, limit) {
+	if offloadSetOperation(c, algebra.Card, sets, 2, limit) {
 		return
 	}
 	if limit == 0 {
@@ -119,13 +121,13 @@ func setInterCard(c *Ctx) {
 	c.Out.Int(n)
 }
 
-// setUnion implements SUNION.
-func setUnion(c *Ctx) {
+// sunion implements SUNION.
+func sunion(c *command.Ctx) {
 	sets, ok := operandSets(c, 1, len(c.Args))
 	if !ok {
 		return
 	}
-	if len(sets) > 1 && offloadSetOperation(c, opUnion, sets, 1, 0) {
+	if len(sets) > 1 && offloadSetOperation(c, algebra.Union, sets, 1, 0) {
 		return
 	}
 	sets = slices.DeleteFunc(sets, func(m store.Members) bool { return m.Len() == 0 })
@@ -150,7 +152,7 @@ func setUnion(c *Ctx) {
 			})
 			return
 		}
-		if RejectCopy(c, resultSize(c.GrowthCall(), opUnion, 1, len(c.Args))) {
+		if command.RejectCopy(c, algebra.ResultSize(c.GrowthCall(), algebra.Union, 1, len(c.Args))) {
 			return
 		}
 		b := c.KS.BuildSet(c.SlotOf(c.Args[1]), tempSetEncoding(sets))
@@ -162,7 +164,7 @@ func setUnion(c *Ctx) {
 
 // canBuildTempSet reports whether the first key's shard has capacity for a temporary union of sets. If not, the caller
 // falls back to lookups, because reads must not fail for lack of capacity.
-func canBuildTempSet(c *Ctx, sets []store.Members) bool {
+func canBuildTempSet(c *command.Ctx, sets []store.Members) bool {
 	need := 0
 	for i := range sets {
 		need += sets[i].CopyCost()
@@ -230,7 +232,7 @@ func diffByRemoval(b *store.SetBuilder, sets []store.Members) {
 }
 
 // firstKeyRepeats reports whether the key in argument first occurs again, which makes the difference empty.
-func firstKeyRepeats(c *Ctx, first int) bool {
+func firstKeyRepeats(c *command.Ctx, first int) bool {
 	for _, key := range c.Args[first+1:] {
 		if string(key) == string(c.Args[first]) {
 			return true
@@ -239,8 +241,8 @@ func firstKeyRepeats(c *Ctx, first int) bool {
 	return false
 }
 
-// setDiff implements SDIFF.
-func setDiff(c *Ctx) {
+// sdiff implements SDIFF.
+func sdiff(c *command.Ctx) {
 	sets, ok := operandSets(c, 1, len(c.Args))
 	if !ok {
 		return
@@ -249,11 +251,11 @@ func setDiff(c *Ctx) {
 		c.Out.Set(0)
 		return
 	}
-	if offloadSetOperation(c, opDiff, sets, 1, 0) {
+	if offloadSetOperation(c, algebra.Diff, sets, 1, 0) {
 		return
 	}
 	switch {
-	case preferLookupDiff(sets) || !canBuildTempSet(c, sets[:1]) || !c.ReplyFits(2*KeyBytes(c, 1, 2)):
+	case preferLookupDiff(sets) || !canBuildTempSet(c, sets[:1]) || !c.ReplyFits(2*command.KeyBytes(c, 1, 2)):
 		replyCounted(c, func(fn func(store.Element) bool) { diff(sets[0], sets[1:], fn) })
 	default:
 		b := c.KS.BuildSet(c.SlotOf(c.Args[1]), tempSetEncoding(sets))
@@ -264,13 +266,13 @@ func setDiff(c *Ctx) {
 }
 
 // storeSet overwrites the key in argument 1 with b, or deletes it if b is empty, and replies with the cardinality.
-func storeSet(c *Ctx, b *store.SetBuilder) {
+func storeSet(c *command.Ctx, b *store.SetBuilder) {
 	r := c.Ref(1)
 	n := b.Len()
 	it := c.LookupWrite(r)
-	NotifyStore(c, c.Row, r, it, n == 0)
+	command.NotifyStore(c, c.Row, r, it, n == 0)
 	if n > 0 {
-		EmitValue(c, r, b.Store(r, it, 0, c.Now))
+		command.EmitValue(c, r, b.Store(r, it, 0, c.Now))
 	} else {
 		b.Discard()
 		if it.Exists() {
@@ -281,14 +283,14 @@ func storeSet(c *Ctx, b *store.SetBuilder) {
 }
 
 // newResultSet starts a set in the shard of the key in argument 1.
-func newResultSet(c *Ctx, form store.Encoding) store.SetBuilder {
+func newResultSet(c *command.Ctx, form store.Encoding) store.SetBuilder {
 	return c.KS.BuildSet(c.SlotOf(c.Args[1]), form)
 }
 
-// setInterStore implements SINTERSTORE.
-func setInterStore(c *Ctx) {
+// sinterstore implements SINTERSTORE.
+func sinterstore(c *command.Ctx) {
 	sets, ok := operandSets(c, 2, len(c.Args))
-	if !ok || offloadSetStore(c, opInter, sets) {
+	if !ok || offloadSetStore(c, algebra.Inter, sets) {
 		return
 	}
 	slices.SortStableFunc(sets, bySize)
@@ -296,7 +298,7 @@ func setInterStore(c *Ctx) {
 	if sets[0].Encoding() != store.EncIntset && c.KS.Thresholds().SetEntries > 0 {
 		form = store.EncListpack // faster to append to; ToInts converts it afterwards if possible
 	}
-	common := make([]store.Element, 0, min(sets[0].Len(), MaxScratchLen))
+	common := make([]store.Element, 0, min(sets[0].Len(), command.MaxScratchLen))
 	intersect(sets, func(e store.Element) bool {
 		common = longcopy.Push(common, e)
 		return true
@@ -310,10 +312,10 @@ func setInterStore(c *Ctx) {
 	storeSet(c, &b)
 }
 
-// setUnionStore implements SUNIONSTORE.
-func setUnionStore(c *Ctx) {
+// sunionstore implements SUNIONSTORE.
+func sunionstore(c *command.Ctx) {
 	sets, ok := operandSets(c, 2, len(c.Args))
-	if !ok || offloadSetStore(c, opUnion, sets) {
+	if !ok || offloadSetStore(c, algebra.Union, sets) {
 		return
 	}
 	b := newResultSet(c, store.EncIntset)
@@ -323,16 +325,16 @@ func setUnionStore(c *Ctx) {
 	storeSet(c, &b)
 }
 
-// setDiffStore implements SDIFFSTORE.
-func setDiffStore(c *Ctx) {
+// sdiffstore implements SDIFFSTORE.
+func sdiffstore(c *command.Ctx) {
 	sets, ok := operandSets(c, 2, len(c.Args))
-	if !ok || offloadSetStore(c, opDiff, sets) {
+	if !ok || offloadSetStore(c, algebra.Diff, sets) {
 		return
 	}
 	b := newResultSet(c, store.EncIntset)
 	switch {
 	case sets[0].Len() == 0 || firstKeyRepeats(c, 2):
-	case preferLookupDiff(sets) || !c.ReplyFits(KeyBytes(c, 2, 3)): // removal begins with a copy
+	case preferLookupDiff(sets) || !c.ReplyFits(command.KeyBytes(c, 2, 3)): // removal begins with a copy
 		diff(sets[0], sets[1:], func(e store.Element) bool {
 			b.Add(e)
 			return true

@@ -1,6 +1,8 @@
-package command
+package zset
 
 import (
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/command/algebra"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -34,7 +36,7 @@ const (
 )
 
 // rangeEnds parses the arguments at low and high as the bounds of s, or replies with an error.
-func rangeEnds(c *Ctx, s *rangeSpan, low, high int) (ok bool) {
+func rangeEnds(c *command.Ctx, s *rangeSpan, low, high int) (ok bool) {
 	switch s.kind {
 	case rangeScore:
 		if !parseScoreEnd(c.Args[low], &s.scores.Min, &s.scores.AfterMin) || !parseScoreEnd(c.Args[high], &s.scores.Max, &s.scores.BeforeMax) {
@@ -47,10 +49,10 @@ func rangeEnds(c *Ctx, s *rangeSpan, low, high int) (ok bool) {
 			return false
 		}
 	default:
-		if s.start, ok = IntArg(c, low); !ok {
+		if s.start, ok = command.IntArg(c, low); !ok {
 			return false
 		}
-		if s.stop, ok = IntArg(c, high); !ok {
+		if s.stop, ok = command.IntArg(c, high); !ok {
 			return false
 		}
 	}
@@ -77,10 +79,10 @@ func parseLexEnd(arg []byte, e *store.LexEnd) bool {
 		return true
 	case '-':
 		*e = store.LexEnd{Inf: -1}
-		return CString(name) == ""
+		return command.CString(name) == ""
 	case '+':
 		*e = store.LexEnd{Inf: 1}
-		return CString(name) == ""
+		return command.CString(name) == ""
 	}
 	return false
 }
@@ -133,27 +135,27 @@ func (s *rangeSpan) resolve(set *store.Scores) (rank, n int) {
 
 // parseRangeSpan parses the bounds at argument i and the options after them, or replies with an error. REV, BYSCORE and
 // BYLEX are allowed only with rangeAuto.
-func parseRangeSpan(c *Ctx, i int, kind rangeKind, reverse, storing bool) (s rangeSpan, ok bool) {
+func parseRangeSpan(c *command.Ctx, i int, kind rangeKind, reverse, storing bool) (s rangeSpan, ok bool) {
 	s.kind, s.reverse = kind, reverse
 	s.limit = -1
 	for j := i + 2; j < len(c.Args); j++ {
 		switch arg := c.Args[j]; {
-		case !storing && IsWord(arg, "withscores"):
+		case !storing && command.IsWord(arg, "withscores"):
 			s.withScores = true
-		case IsWord(arg, "limit") && j+2 < len(c.Args):
-			if s.offset, ok = IntArg(c, j+1); !ok {
+		case command.IsWord(arg, "limit") && j+2 < len(c.Args):
+			if s.offset, ok = command.IntArg(c, j+1); !ok {
 				return s, false
 			}
-			if s.limit, ok = IntArg(c, j+2); !ok {
+			if s.limit, ok = command.IntArg(c, j+2); !ok {
 				return s, false
 			}
 			s.limited = true
 			j += 2
-		case kind == rangeAuto && !s.reverse && IsWord(arg, "rev"):
+		case kind == rangeAuto && !s.reverse && command.IsWord(arg, "rev"):
 			s.reverse = true
-		case kind == rangeAuto && s.kind == rangeAuto && IsWord(arg, "bylex"):
+		case kind == rangeAuto && s.kind == rangeAuto && command.IsWord(arg, "bylex"):
 			s.kind = rangeLex
-		case kind == rangeAuto && s.kind == rangeAuto && IsWord(arg, "byscore"):
+		case kind == rangeAuto && s.kind == rangeAuto && command.IsWord(arg, "byscore"):
 			s.kind = rangeScore
 		default:
 			c.Out.Error(resp.ErrSyntax)
@@ -181,13 +183,13 @@ func parseRangeSpan(c *Ctx, i int, kind rangeKind, reverse, storing bool) (s ran
 }
 
 // replyRange replies with the n members from rank upwards.
-func replyRange(c *Ctx, s *store.Scores, rank, n int, reverse, withScores bool) {
-	ReplyMembersHeader(c, n, withScores)
+func replyRange(c *command.Ctx, s *store.Scores, rank, n int, reverse, withScores bool) {
+	command.ReplyMembersHeader(c, n, withScores)
 	rangeMembers(c, s, rank, n, reverse, withScores)
 }
 
 // rangeMembers is replyRange without the header.
-func rangeMembers(c *Ctx, s *store.Scores, rank, n int, reverse, withScores bool) {
+func rangeMembers(c *command.Ctx, s *store.Scores, rank, n int, reverse, withScores bool) {
 	members := s.Range(rank, n, reverse)
 	if !withScores {
 		for e, ok := members.NextMember(); ok; e, ok = members.NextMember() {
@@ -203,32 +205,32 @@ func rangeMembers(c *Ctx, s *store.Scores, rank, n int, reverse, withScores bool
 	}
 }
 
-func rangeOf(c *Ctx, kind rangeKind, reverse bool) {
+func rangeOf(c *command.Ctx, kind rangeKind, reverse bool) {
 	span, ok := parseRangeSpan(c, 2, kind, reverse, false)
 	if !ok {
 		return
 	}
 	if s, ok := zsetToRead(c, 1); ok {
 		rank, n := span.resolve(&s)
-		if !replyZsetIncrementally(c, &s, rank, n, span.reverse, span.withScores) {
+		if !replyIncrementally(c, &s, rank, n, span.reverse, span.withScores) {
 			replyRange(c, &s, rank, n, span.reverse, span.withScores)
 		}
 	}
 }
 
-func zsetRange(c *Ctx) { rangeOf(c, rangeAuto, false) }
+func zrange(c *command.Ctx) { rangeOf(c, rangeAuto, false) }
 
-func zsetRevRange(c *Ctx) { rangeOf(c, rangeRank, true) }
+func zrevrange(c *command.Ctx) { rangeOf(c, rangeRank, true) }
 
-func zsetRangeByScore(c *Ctx) { rangeOf(c, rangeScore, false) }
+func zrangebyscore(c *command.Ctx) { rangeOf(c, rangeScore, false) }
 
-func zsetRevRangeByScore(c *Ctx) { rangeOf(c, rangeScore, true) }
+func zrevrangebyscore(c *command.Ctx) { rangeOf(c, rangeScore, true) }
 
-func zsetRangeByLex(c *Ctx) { rangeOf(c, rangeLex, false) }
+func zrangebylex(c *command.Ctx) { rangeOf(c, rangeLex, false) }
 
-func zsetRevRangeByLex(c *Ctx) { rangeOf(c, rangeLex, true) }
+func zrevrangebylex(c *command.Ctx) { rangeOf(c, rangeLex, true) }
 
-func zsetRangeStore(c *Ctx) {
+func zrangestore(c *command.Ctx) {
 	span, ok := parseRangeSpan(c, 3, rangeAuto, false, true)
 	if !ok {
 		return
@@ -242,27 +244,27 @@ func zsetRangeStore(c *Ctx) {
 		return
 	}
 	rank, n := span.resolve(&s)
-	var list scoredList
+	var list algebra.ScoredList
 	prepares := c.TryOffloadWrite(n, 2, 3)
-	var names TextArena
+	var names command.TextArena
 	members := s.Range(rank, n, false)
 	for e, f, ok := members.Next(); ok; e, f, ok = members.Next() {
 		if prepares {
 			e = store.Element{Str: names.Clone(e)}
 		}
-		list.add(e, f)
+		list.Add(e, f)
 	}
-	normalizeZeros(c, list.members, &span)
+	normalizeZeros(c, list.Members, &span)
 	if prepares {
-		prepareScored(c, r.Slot, list.members)
+		prepareScored(c, r.Slot, list.Members)
 		return
 	}
-	storeScored(c, r, list.members)
+	storeScored(c, r, list.Members)
 }
 
 // normalizeZeros turns -0 into 0 wherever Redis's ZRANGESTORE would. Redis adds members in range order to a listpack,
 // which loses the sign, until they outgrow it. It skips the listpack only if it knows that there are too many.
-func normalizeZeros(c *Ctx, members []store.Scored, s *rangeSpan) {
+func normalizeZeros(c *command.Ctx, members []store.Scored, s *rangeSpan) {
 	th := c.KS.Thresholds()
 	if s.kind == rangeRank && len(members) > th.ZsetEntries {
 		return
@@ -281,11 +283,11 @@ func normalizeZeros(c *Ctx, members []store.Scored, s *rangeSpan) {
 	}
 }
 
-func zsetCount(c *Ctx) { countRange(c, rangeScore) }
+func zcount(c *command.Ctx) { countRange(c, rangeScore) }
 
-func zsetLexCount(c *Ctx) { countRange(c, rangeLex) }
+func zlexcount(c *command.Ctx) { countRange(c, rangeLex) }
 
-func countRange(c *Ctx, kind rangeKind) {
+func countRange(c *command.Ctx, kind rangeKind) {
 	span := rangeSpan{kind: kind}
 	if !rangeEnds(c, &span, 2, 3) {
 		return
@@ -296,16 +298,16 @@ func countRange(c *Ctx, kind rangeKind) {
 	}
 }
 
-// zsetRemoveByRank implements ZREMRANGEBYRANK.
-func zsetRemoveByRank(c *Ctx) { removeRange(c, rangeRank) }
+// zremrangebyrank implements ZREMRANGEBYRANK.
+func zremrangebyrank(c *command.Ctx) { removeRange(c, rangeRank) }
 
-// zsetRemoveByScore implements ZREMRANGEBYSCORE.
-func zsetRemoveByScore(c *Ctx) { removeRange(c, rangeScore) }
+// zremrangebyscore implements ZREMRANGEBYSCORE.
+func zremrangebyscore(c *command.Ctx) { removeRange(c, rangeScore) }
 
-// zsetRemoveByLex implements ZREMRANGEBYLEX.
-func zsetRemoveByLex(c *Ctx) { removeRange(c, rangeLex) }
+// zremrangebylex implements ZREMRANGEBYLEX.
+func zremrangebylex(c *command.Ctx) { removeRange(c, rangeLex) }
 
-func removeRange(c *Ctx, kind rangeKind) {
+func removeRange(c *command.Ctx, kind rangeKind) {
 	span := rangeSpan{kind: kind}
 	if !rangeEnds(c, &span, 2, 3) {
 		return
@@ -315,10 +317,10 @@ func removeRange(c *Ctx, kind rangeKind) {
 		return
 	}
 	rank, n := span.resolve(&z.Scores)
-	if n < z.Len() && RestartSliced(c, n) {
+	if n < z.Len() && command.RestartSliced(c, n) {
 		return
 	}
-	if kind == rangeLex && n < OffloadThreshold && z.Mixed() {
+	if kind == rangeLex && n < command.OffloadThreshold && z.Mixed() {
 		emitRangeRemoval(c, &z.Scores, r, rank, n)
 	}
 	cutScores(c, &z, r, rank, n, c.Row.Name)
@@ -326,21 +328,21 @@ func removeRange(c *Ctx, kind rangeKind) {
 }
 
 // emitRangeRemoval replicates a range removal as ZREM, for ranges that could select other members on a replica.
-func emitRangeRemoval(c *Ctx, s *store.Scores, r store.Ref, rank, n int) {
+func emitRangeRemoval(c *command.Ctx, s *store.Scores, r store.Ref, rank, n int) {
 	c.ReplicateByValue()
 	members := s.Range(rank, n, false)
 	for n > 0 {
-		list := scoredList{members: make([]store.Scored, 0, min(n, MaxMembersPerEffect))}
-		for range min(n, MaxMembersPerEffect) {
+		list := algebra.ScoredList{Members: make([]store.Scored, 0, min(n, command.MaxMembersPerEffect))}
+		for range min(n, command.MaxMembersPerEffect) {
 			e, f, _ := members.Next()
-			list.add(e, f)
+			list.Add(e, f)
 		}
 		args := [][]byte{zremName, r.Key()}
-		for i := range list.members {
-			args = append(args, list.members[i].Member)
+		for i := range list.Members {
+			args = append(args, list.Members[i].Member)
 		}
 		c.Emit(r.Slot, r.DB, args...)
-		n -= len(list.members)
+		n -= len(list.Members)
 	}
 }
 

@@ -1,40 +1,41 @@
-package command
+package set
 
 import (
 	"math"
 
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
 // setToChange opens the set in argument i for writing, or replies with WRONGTYPE. A missing key is an empty set.
-func setToChange(c *Ctx, i int) (s store.Set, r store.Ref, ok bool) {
+func setToChange(c *command.Ctx, i int) (s store.Set, r store.Ref, ok bool) {
 	r = c.Ref(i)
 	it := c.LookupWrite(r)
-	if RejectWrongType(c, it, store.TypeSet) {
+	if command.RejectWrongType(c, it, store.TypeSet) {
 		return s, r, false
 	}
 	return c.KS.OpenSet(r, it, c.Now), r, true
 }
 
 // setToRead is setToChange for reading.
-func setToRead(c *Ctx, i int) (m store.Members, ok bool) {
+func setToRead(c *command.Ctx, i int) (m store.Members, ok bool) {
 	it := c.LookupRead(c.Ref(i))
-	if RejectWrongType(c, it, store.TypeSet) {
+	if command.RejectWrongType(c, it, store.TypeSet) {
 		return m, false
 	}
 	return store.MembersOf(it), true
 }
 
-// setAdd implements SADD.
-func setAdd(c *Ctx) {
+// sadd implements SADD.
+func sadd(c *command.Ctx) {
 	s, r, ok := setToChange(c, 1)
 	if !ok {
 		return
 	}
 	was := s.Item()
 	if s.Expect(len(c.Args) - 2) {
-		MarkChanged(c)
+		command.MarkChanged(c)
 	}
 	s.Reserve(c.Args[2:])
 	added := int64(0)
@@ -44,14 +45,14 @@ func setAdd(c *Ctx) {
 		}
 	}
 	if added > 0 {
-		MarkChanged(c)
-		NotifyWrite(c, store.EventSet, "sadd", r, was)
+		command.MarkChanged(c)
+		command.NotifyWrite(c, store.EventSet, "sadd", r, was)
 	}
 	c.Out.Int(added)
 }
 
-// setRemove implements SREM.
-func setRemove(c *Ctx) {
+// srem implements SREM.
+func srem(c *command.Ctx) {
 	s, r, ok := setToChange(c, 1)
 	if !ok {
 		return
@@ -61,26 +62,26 @@ func setRemove(c *Ctx) {
 		if !s.Remove(member) {
 			continue
 		}
-		MarkChanged(c)
+		command.MarkChanged(c)
 		if removed++; s.Len() == 0 {
 			c.KS.Delete(r, s.Item())
 			break
 		}
 	}
 	if removed > 0 {
-		NotifyRemoval(c, store.EventSet, "srem", r, removed == size)
+		command.NotifyRemoval(c, store.EventSet, "srem", r, removed == size)
 	}
 	c.Out.Int(removed)
 }
 
-// setIsMember implements SISMEMBER.
-func setIsMember(c *Ctx) {
+// sismember implements SISMEMBER.
+func sismember(c *command.Ctx) {
 	if m, ok := setToRead(c, 1); ok {
 		replyIsMember(c, &m, c.Args[2])
 	}
 }
 
-func replyIsMember(c *Ctx, m *store.Members, member []byte) {
+func replyIsMember(c *command.Ctx, m *store.Members, member []byte) {
 	if m.Has(member) {
 		c.Out.Int(1)
 		return
@@ -88,8 +89,8 @@ func replyIsMember(c *Ctx, m *store.Members, member []byte) {
 	c.Out.Int(0)
 }
 
-// setAreMembers implements SMISMEMBER.
-func setAreMembers(c *Ctx) {
+// smismember implements SMISMEMBER.
+func smismember(c *command.Ctx) {
 	m, ok := setToRead(c, 1)
 	if !ok {
 		return
@@ -100,14 +101,14 @@ func setAreMembers(c *Ctx) {
 	}
 }
 
-// setMembers implements SMEMBERS.
-func setMembers(c *Ctx) {
-	if m, ok := setToRead(c, 1); ok && !replySetIncrementally(c, m.Len()) {
+// smembers implements SMEMBERS.
+func smembers(c *command.Ctx) {
+	if m, ok := setToRead(c, 1); ok && !replyIncrementally(c, m.Len()) {
 		replySet(c, &m)
 	}
 }
 
-func replySet(c *Ctx, m *store.Members) {
+func replySet(c *command.Ctx, m *store.Members) {
 	c.Out.Set(m.Len())
 	m.Each(func(e store.Element) bool {
 		c.ReplyElement(e)
@@ -115,8 +116,8 @@ func replySet(c *Ctx, m *store.Members) {
 	})
 }
 
-// setCard implements SCARD.
-func setCard(c *Ctx) {
+// scard implements SCARD.
+func scard(c *command.Ctx) {
 	if m, ok := setToRead(c, 1); ok {
 		c.Out.Int(int64(m.Len()))
 	}
@@ -127,8 +128,8 @@ var (
 	sremName = []byte("SREM")
 )
 
-// setMove implements SMOVE.
-func setMove(c *Ctx) {
+// smove implements SMOVE.
+func smove(c *command.Ctx) {
 	from, to := c.Ref(1), c.Ref(2)
 	it := c.LookupWrite(from)
 	if !it.Exists() {
@@ -137,7 +138,7 @@ func setMove(c *Ctx) {
 		return
 	}
 	same := string(from.Key()) == string(to.Key())
-	if RejectWrongType(c, it, store.TypeSet) || !same && RejectWrongType(c, c.LookupWrite(to), store.TypeSet) {
+	if command.RejectWrongType(c, it, store.TypeSet) || !same && command.RejectWrongType(c, c.LookupWrite(to), store.TypeSet) {
 		return
 	}
 	member := c.Args[3]
@@ -150,7 +151,7 @@ func setMove(c *Ctx) {
 		c.Out.Int(0)
 		return
 	}
-	NotifyRemoval(c, store.EventSet, "srem", from, s.Len() == 0)
+	command.NotifyRemoval(c, store.EventSet, "srem", from, s.Len() == 0)
 	if s.Len() == 0 {
 		c.KS.Delete(from, s.Item())
 	}
@@ -159,13 +160,13 @@ func setMove(c *Ctx) {
 	d := c.KS.OpenSet(to, was, c.Now)
 	if d.Add(member) {
 		c.Emit(to.Slot, to.DB, saddName, to.Key(), member)
-		NotifyWrite(c, store.EventSet, "sadd", to, was)
+		command.NotifyWrite(c, store.EventSet, "sadd", to, was)
 	}
 	c.Out.Int(1)
 }
 
-// setPop implements SPOP. Being random, it replicates as SREM, as DEL, or as the remaining set if that is small.
-func setPop(c *Ctx) {
+// spop implements SPOP. Being random, it replicates as SREM, as DEL, or as the remaining set if that is small.
+func spop(c *command.Ctx) {
 	if len(c.Args) > 3 {
 		c.Out.Error(resp.ErrSyntax)
 		return
@@ -174,7 +175,7 @@ func setPop(c *Ctx) {
 	if len(c.Args) == 3 {
 		n, ok := store.ParseInt(c.Args[2])
 		if !ok || n < 0 {
-			c.Out.Error(ErrCountPositive)
+			c.Out.Error(command.ErrCountPositive)
 			return
 		}
 		count = n
@@ -183,16 +184,16 @@ func setPop(c *Ctx) {
 	size := s.Len()
 	switch n := int(min(count, int64(size))); {
 	case n == 0:
-	case RestartSliced(c, n):
+	case command.RestartSliced(c, n):
 		return
-	case n < min(size, OffloadThreshold) && !c.MayReturn(WithCopy(s.Item().Size())):
+	case n < min(size, command.OffloadThreshold) && !c.MayReturn(command.WithCopy(s.Item().Size())):
 		popPicked(c, r, &s, n)
 		return
 	case rejectRandomMembers(c, &s, n):
 		return
 	}
 	if size > 0 && count > 0 {
-		NotifyRemoval(c, store.EventSet, "spop", r, count >= int64(size))
+		command.NotifyRemoval(c, store.EventSet, "spop", r, count >= int64(size))
 	}
 	switch {
 	case !ok:
@@ -211,7 +212,7 @@ func setPop(c *Ctx) {
 		c.Del(r, replySetInSlices(c, r, &s))
 	default:
 		c.Out.Set(int(count))
-		InSlices(c, r, s.Item(), int(count), func(it store.Item, n int) {
+		command.InSlices(c, r, s.Item(), int(count), func(it store.Item, n int) {
 			s := c.KS.OpenSet(r, it, c.Now)
 			popMany(c, r, &s, n)
 		})
@@ -219,15 +220,15 @@ func setPop(c *Ctx) {
 }
 
 // rejectRandomMembers is RejectReply for n members that are not chosen yet, and so have the size of some others.
-func rejectRandomMembers(c *Ctx, s *store.Set, n int) bool {
-	return RejectReply(c, 2*(s.Item().Size()/s.Len()+ElementFraming)*n, func() (bytes int) {
+func rejectRandomMembers(c *command.Ctx, s *store.Set, n int) bool {
+	return command.RejectReply(c, 2*(s.Item().Size()/s.Len()+command.ElementFraming)*n, func() (bytes int) {
 		seen := 0
 		s.Each(func(e store.Element) bool {
-			bytes, seen = bytes+ReplyBytes(e), seen+1
-			return seen < OffloadThreshold
+			bytes, seen = bytes+command.ReplyBytes(e), seen+1
+			return seen < command.OffloadThreshold
 		})
 		if bytes = int(int64(bytes) * int64(n) / int64(seen)); n < s.Len() { // the effect names the members
-			return WithCopy(bytes)
+			return command.WithCopy(bytes)
 		}
 		return bytes
 	})
@@ -235,10 +236,10 @@ func rejectRandomMembers(c *Ctx, s *store.Set, n int) bool {
 
 // popPicked is SPOP of some members of a set that is too large to return. It picks them before it removes any, because
 // a single one may be too large too.
-func popPicked(c *Ctx, r store.Ref, s *store.Set, n int) {
+func popPicked(c *command.Ctx, r store.Ref, s *store.Set, n int) {
 	picked, size := make([]store.Element, 0, n), 0
-	c.KS.PickMembers(&s.Members, n, func(e store.Element) { picked, size = append(picked, e), size+ReplyBytes(e) })
-	if RejectBytes(c, WithCopy(size)) {
+	c.KS.PickMembers(&s.Members, n, func(e store.Element) { picked, size = append(picked, e), size+command.ReplyBytes(e) })
+	if command.RejectBytes(c, command.WithCopy(size)) {
 		return
 	}
 	if len(c.Args) == 3 {
@@ -248,29 +249,29 @@ func popPicked(c *Ctx, r store.Ref, s *store.Set, n int) {
 	for _, e := range picked {
 		c.ReplyElement(e)
 	}
-	Notify(c, store.EventSet, "spop", r)
+	command.Notify(c, store.EventSet, "spop", r)
 	c.ReplicateByValue()
 	for rest := c.Out.B[from:]; len(rest) > 0; {
 		part := rest
-		for i := 0; i < MaxMembersPerEffect && len(rest) > 0; i++ {
+		for i := 0; i < command.MaxMembersPerEffect && len(rest) > 0; i++ {
 			var member []byte
 			member, rest = resp.CutReply(rest)
-			s.Remove(BulkText(member))
+			s.Remove(command.BulkText(member))
 		}
 		emitPopped(c, r, part[:len(part)-len(rest)])
 	}
 }
 
 // replySetInSlices replies with all members, and returns the set's current item.
-func replySetInSlices(c *Ctx, r store.Ref, s *store.Set) store.Item {
+func replySetInSlices(c *command.Ctx, r store.Ref, s *store.Set) store.Item {
 	left := s.Len()
-	if left < OffloadThreshold {
+	if left < command.OffloadThreshold {
 		replySet(c, &s.Members)
 		return s.Item()
 	}
 	c.Out.Set(left)
 	from, done := uint64(0), false
-	return InSlices(c, r, s.Item(), left, func(it store.Item, n int) {
+	return command.InSlices(c, r, s.Item(), left, func(it store.Item, n int) {
 		m := store.MembersOf(it)
 		left -= n
 		for more := true; more && !done; more = left == 0 { // Scan's count is approximate
@@ -280,18 +281,18 @@ func replySetInSlices(c *Ctx, r store.Ref, s *store.Set) store.Item {
 }
 
 // popMany pops count members, which must be fewer than the set has.
-func popMany(c *Ctx, r store.Ref, s *store.Set, count int) {
+func popMany(c *command.Ctx, r store.Ref, s *store.Set, count int) {
 	rebuilds := s.PopRebuilds(count)
 	c.ReplicateByValue()
 	for count > 0 {
 		n := count
 		if !rebuilds {
-			n = min(n, MaxMembersPerEffect)
+			n = min(n, command.MaxMembersPerEffect)
 		}
 		from := len(c.Out.B)
 		s.Pop(n, c.ReplyElement)
 		if count -= n; rebuilds {
-			EmitValue(c, r, s.Item())
+			command.EmitValue(c, r, s.Item())
 		} else if c.KS.HasSink() {
 			emitPopped(c, r, c.Out.B[from:])
 		}
@@ -299,8 +300,8 @@ func popMany(c *Ctx, r store.Ref, s *store.Set, count int) {
 }
 
 // emitPopped emits an SREM of the members in an encoded part of the reply.
-func emitPopped(c *Ctx, r store.Ref, replies []byte) {
-	scratch := ScratchOf[[][]byte](c, store.TypeSet)
+func emitPopped(c *command.Ctx, r store.Ref, replies []byte) {
+	scratch := command.ScratchOf[[][]byte](c, store.TypeSet)
 	args := append((*scratch)[:0], sremName, r.Key())
 	for len(replies) > 0 {
 		n, _, _ := resp.ReplyLen(replies)
@@ -313,8 +314,8 @@ func emitPopped(c *Ctx, r store.Ref, replies []byte) {
 	*scratch = args[:0]
 }
 
-// setRandom implements SRANDMEMBER.
-func setRandom(c *Ctx) {
+// srandmember implements SRANDMEMBER.
+func srandmember(c *command.Ctx) {
 	if len(c.Args) > 3 {
 		c.Out.Error(resp.ErrSyntax)
 		return
@@ -327,12 +328,12 @@ func setRandom(c *Ctx) {
 		}
 		return
 	}
-	count, ok := IntArg(c, 2)
+	count, ok := command.IntArg(c, 2)
 	if !ok {
 		return
 	}
 	if count == math.MinInt64 {
-		c.Out.Error(ErrCountRange)
+		c.Out.Error(command.ErrCountRange)
 		return
 	}
 	m, ok := setToRead(c, 1)
@@ -343,7 +344,7 @@ func setRandom(c *Ctx) {
 	case count < 0:
 		randomRepeats(c, &m, -count)
 	default:
-		if n := int(min(count, int64(size))); !sampleSetIncrementally(c, n, size, false) {
+		if n := int(min(count, int64(size))); !sampleIncrementally(c, n, size, false) {
 			c.Out.Array(n)
 			c.KS.PickMembers(&m, n, c.ReplyElement)
 		}
@@ -351,19 +352,19 @@ func setRandom(c *Ctx) {
 }
 
 // randomRepeats replies with n random members, which may repeat.
-func randomRepeats(c *Ctx, m *store.Members, n int64) {
-	if n > MaxRandomCount {
-		c.Out.Error(ErrCountRepeats)
+func randomRepeats(c *command.Ctx, m *store.Members, n int64) {
+	if n > command.MaxRandomCount {
+		c.Out.Error(command.ErrCountRepeats)
 		return
 	}
-	if sampleSetIncrementally(c, int(n), m.Len(), true) {
+	if sampleIncrementally(c, int(n), m.Len(), true) {
 		return
 	}
-	BeginRandomReply(c)
+	command.BeginRandomReply(c)
 	c.Out.Array(int(n))
 	c.KS.RandomMembers(m, int(n), func(e store.Element) bool {
 		c.ReplyElement(e)
-		return RandomReplyFits(c)
+		return command.RandomReplyFits(c)
 	})
-	EndRandomReply(c)
+	command.EndRandomReply(c)
 }

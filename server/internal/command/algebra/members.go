@@ -1,4 +1,4 @@
-package command
+package algebra
 
 import (
 	"hash/maphash"
@@ -8,32 +8,33 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// scoredList accumulates the members of a result.
-type scoredList struct {
-	members []store.Scored
+// ScoredList accumulates the members of a result.
+type ScoredList struct {
+	Members []store.Scored
 	digits  []byte // backs the text of integer members
 }
 
-func (l *scoredList) add(e store.Element, score float64) {
+// Add appends a member. It does not copy a string.
+func (l *ScoredList) Add(e store.Element, score float64) {
 	text := e.Str
 	if e.IsInt {
 		from := len(l.digits)
 		l.digits = strconv.AppendInt(l.digits, e.Int, 10)
 		text = l.digits[from:len(l.digits):len(l.digits)]
 	}
-	l.members = longcopy.Push(l.members, store.Scored{Member: text, Score: score})
+	l.Members = longcopy.Push(l.Members, store.Scored{Member: text, Score: score})
 }
 
 // memberTable is a list of distinct members with a linear-probing hash index.
 type memberTable struct {
-	scoredList
+	ScoredList
 	seed    maphash.Seed
 	buckets []uint32 // index into members plus 1, or 0 if empty; a power of two long, and at most half full
 }
 
-// add inserts a member, or aggregates score into its existing score.
-func (t *memberTable) add(e store.Element, score float64, g aggregate) {
-	if 2*len(t.members) >= len(t.buckets) {
+// merge inserts a member, or aggregates score into its existing score.
+func (t *memberTable) merge(e store.Element, score float64, g Aggregate) {
+	if 2*len(t.Members) >= len(t.buckets) {
 		t.grow()
 	}
 	var digits [20]byte // fits any int64 in decimal
@@ -43,19 +44,19 @@ func (t *memberTable) add(e store.Element, score float64, g aggregate) {
 	}
 	i := t.bucket(text)
 	for ; t.buckets[i] != 0; i = (i + 1) & (len(t.buckets) - 1) {
-		if m := &t.members[t.buckets[i]-1]; string(m.Member) == string(text) {
+		if m := &t.Members[t.buckets[i]-1]; string(m.Member) == string(text) {
 			m.Score = g.join(m.Score, score)
 			return
 		}
 	}
-	t.scoredList.add(e, score)
-	t.buckets[i] = uint32(len(t.members))
+	t.Add(e, score)
+	t.buckets[i] = uint32(len(t.Members))
 }
 
 // each calls fn with the members until fn returns false.
 func (t *memberTable) each(fn func(store.Element, float64) bool) {
-	for i := range t.members {
-		if !fn(store.Element{Str: t.members[i].Member}, t.members[i].Score) {
+	for i := range t.Members {
+		if !fn(store.Element{Str: t.Members[i].Member}, t.Members[i].Score) {
 			return
 		}
 	}
@@ -63,7 +64,7 @@ func (t *memberTable) each(fn func(store.Element, float64) bool) {
 
 func (t *memberTable) score(text []byte) (float64, bool) {
 	if at := t.index(text); at >= 0 {
-		return t.members[at].Score, true
+		return t.Members[at].Score, true
 	}
 	return 0, false
 }
@@ -74,7 +75,7 @@ func (t *memberTable) index(text []byte) int {
 		t.grow()
 	}
 	for i := t.bucket(text); t.buckets[i] != 0; i = (i + 1) & (len(t.buckets) - 1) {
-		if at := int(t.buckets[i] - 1); string(t.members[at].Member) == string(text) {
+		if at := int(t.buckets[i] - 1); string(t.Members[at].Member) == string(text) {
 			return at
 		}
 	}
@@ -87,18 +88,18 @@ func (t *memberTable) bucket(text []byte) int {
 
 func (t *memberTable) grow() {
 	const least = 64
-	members := len(t.members)
+	members := len(t.Members)
 	if t.buckets == nil {
 		t.seed = maphash.MakeSeed()
-		members = cap(t.members) // the list may be presized, or filled without indexing
+		members = cap(t.Members) // the list may be presized, or filled without indexing
 	}
 	size := max(least, 2*len(t.buckets))
 	for size <= 2*members {
 		size *= 2
 	}
 	t.buckets = make([]uint32, size)
-	for n := range t.members {
-		i := t.bucket(t.members[n].Member)
+	for n := range t.Members {
+		i := t.bucket(t.Members[n].Member)
 		for t.buckets[i] != 0 {
 			i = (i + 1) & (len(t.buckets) - 1)
 		}

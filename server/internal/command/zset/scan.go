@@ -1,4 +1,4 @@
-package command
+package zset
 
 import (
 	"math"
@@ -6,13 +6,14 @@ import (
 
 	"github.com/ringcache/ringcache/internal/decimal"
 	"github.com/ringcache/ringcache/internal/glob"
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// zsetScan implements ZSCAN. The cursor is a position in hash order. A small set is returned in one call.
-func zsetScan(c *Ctx) {
-	cursor, ok := ParseCursor(c.Args[2])
+// zscan implements ZSCAN. The cursor is a position in hash order. A small set is returned in one call.
+func zscan(c *command.Ctx) {
+	cursor, ok := command.ParseCursor(c.Args[2])
 	if !ok {
 		c.Out.Error(resp.ErrInvalidCursor)
 		return
@@ -21,18 +22,18 @@ func zsetScan(c *Ctx) {
 	if !ok {
 		return
 	}
-	var o MemberScan
+	var o command.MemberScan
 	if s.Len() > 0 { // Redis ignores the options for a missing key
-		if o, ok = ParseMemberScan(c, true); !ok {
+		if o, ok = command.ParseMemberScan(c, true); !ok {
 			return
 		}
 	}
 	members := c.Out
 	members.B = nil
 	next, found := uint64(0), 0
-	if s.Len() > 0 && cursor>>ScanHashBits == 0 {
+	if s.Len() > 0 && cursor>>command.ScanHashBits == 0 {
 		var digits, score [32]byte
-		next, _ = s.Scan(cursor<<(64-ScanHashBits), int(min(o.Count, math.MaxInt32)), func(e store.Element, f float64) {
+		next, _ = s.Scan(cursor<<(64-command.ScanHashBits), int(min(o.Count, math.MaxInt32)), func(e store.Element, f float64) {
 			text := e.Str
 			if e.IsInt {
 				text = strconv.AppendInt(digits[:0], e.Int, 10)
@@ -52,7 +53,7 @@ func zsetScan(c *Ctx) {
 			found++
 		})
 	}
-	ReplyMemberScan(c, next, found, members.B)
+	command.ReplyMemberScan(c, next, found, members.B)
 }
 
 // appendScore17g formats a score like C's "%.17g", as Redis's ZSCAN does for large sets.
@@ -64,4 +65,4 @@ func appendScore17g(dst []byte, f float64) []byte {
 	return strconv.AppendFloat(dst, f, 'g', 17, 64)
 }
 
-func hasNoScores(args [][]byte) bool { return HasOption(args[3:], "noscores", "match") }
+func hasNoScores(args [][]byte) bool { return command.HasOption(args[3:], "noscores", "match") }

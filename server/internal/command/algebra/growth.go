@@ -1,33 +1,34 @@
-package command
+package algebra
 
 import (
 	"slices"
 
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// operationGrowth returns the Grows of a set operation that stores its result. Its sources begin at argument first,
+// Growth returns the Grows of a set operation that stores its result. Its sources begin at argument first,
 // which is 3 if their number precedes them.
-func operationGrowth(op setOperation, first int) func(GrowthCall) Growth {
-	return func(g GrowthCall) Growth {
+func Growth(op Op, first int) func(command.GrowthCall) command.Growth {
+	return func(g command.GrowthCall) command.Growth {
 		end := len(g.Args)
 		if first > 2 {
 			n, _ := store.ParseInt(g.Args[2])
 			if n < 1 || n > int64(end-first) {
-				return Growth{}
+				return command.Growth{}
 			}
 			end = first + int(n)
 		}
-		return Growth{Allocated: resultSize(g, op, first, end)}
+		return command.Growth{Allocated: ResultSize(g, op, first, end)}
 	}
 }
 
-// resultSize returns the memory for the result of an operation on the keys Args[first:end]. That is the largest
+// ResultSize returns the memory for the result of an operation on the keys Args[first:end]. That is the largest
 // possible result if it fits, because measuring takes a pass over the members.
-func resultSize(g GrowthCall, op setOperation, first, end int) int {
+func ResultSize(g command.GrowthCall, op Op, first, end int) int {
 	bytes := g.Size(first)
-	for i := first + 1; i < end && op != opDiff; i++ {
-		if op == opInter {
+	for i := first + 1; i < end && op != Diff; i++ {
+		if op == Inter {
 			bytes = min(bytes, g.Size(i))
 		} else {
 			bytes += g.Size(i)
@@ -41,23 +42,23 @@ func resultSize(g GrowthCall, op setOperation, first, end int) int {
 
 // sizedSource is a source with the memory of its key, in bytes.
 type sizedSource struct {
-	source
+	Source
 	bytes int
 }
 
 // distinctSources returns the sources in the keys Args[first:end], or nil if the operation is sure to have no result.
-func distinctSources(g GrowthCall, op setOperation, first, end int) (all []sizedSource) {
+func distinctSources(g command.GrowthCall, op Op, first, end int) (all []sizedSource) {
 	named := map[string]bool{}
 	for i := first; i < end; i++ {
 		key, it := string(g.Args[i]), g.Item(i)
 		switch {
-		case op == opDiff && i > first && key == string(g.Args[first]):
+		case op == Diff && i > first && key == string(g.Args[first]):
 			return nil
 		case named[key], !it.Exists(): // if that empties the result, the largest possible result is empty too
 		case it.Type() == store.TypeSet:
-			all = append(all, sizedSource{source{isSet: true, set: store.MembersOf(it)}, it.Size()})
+			all = append(all, sizedSource{Source{IsSet: true, Set: store.MembersOf(it)}, it.Size()})
 		case it.Type() == store.TypeZset:
-			all = append(all, sizedSource{source{scores: store.ScoresOf(it)}, it.Size()})
+			all = append(all, sizedSource{Source{Scores: store.ScoresOf(it)}, it.Size()})
 		default: // the handler reports the type
 			return nil
 		}
@@ -71,14 +72,14 @@ func distinctSources(g GrowthCall, op setOperation, first, end int) (all []sized
 // A union must remember the members that it has seen, and there is little memory for that. So only a sample of the
 // members is examined, one for each sampleBytes. Their hashes select them, so that all sources agree on the sample.
 // The error is about 1% for a result of 50 MB.
-func measureResult(g GrowthCall, op setOperation, first, end int) (bytes int) {
+func measureResult(g command.GrowthCall, op Op, first, end int) (bytes int) {
 	const sampleBytes, memberBytes = 4 << 10, 16
 	sources := distinctSources(g, op, first, end)
-	if op == opInter {
+	if op == Inter {
 		slices.SortFunc(sources, func(a, b sizedSource) int { return a.bytes - b.bytes })
 	}
 	var others []sizedSource
-	if op != opUnion && len(sources) > 0 {
+	if op != Union && len(sources) > 0 {
 		sources, others = sources[:1], sources[1:]
 	}
 	seen, digits := map[uint64]bool{}, make([]byte, 0, memberBytes)
@@ -96,7 +97,7 @@ func measureResult(g GrowthCall, op setOperation, first, end int) (bytes int) {
 			}
 			excludes := func(other sizedSource) bool {
 				_, has := other.score(e)
-				return has == (op == opDiff)
+				return has == (op == Diff)
 			}
 			if seen[hash] = true; !slices.ContainsFunc(others, excludes) {
 				kept += max(weight, sampleBytes)

@@ -1,16 +1,17 @@
-package command
+package set
 
 import (
 	"math"
 	"strconv"
 
 	"github.com/ringcache/ringcache/internal/longcopy"
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/rdb"
 )
 
 // Encode writes listpack sets in the generic format, so that Redis 7.0 can read them.
-func (setType) Encode(dst []byte, it store.Item) []byte {
+func (Type) Encode(dst []byte, it store.Item) []byte {
 	if it.Encoding() == store.EncIntset {
 		return rdb.AppendString(rdb.AppendType(dst, rdb.TypeSetIntset), it.Value())
 	}
@@ -29,23 +30,23 @@ func (setType) Encode(dst []byte, it store.Item) []byte {
 }
 
 // EncodeExact preserves the listpack encoding.
-func (setType) EncodeExact(dst []byte, it store.Item) []byte {
+func (Type) EncodeExact(dst []byte, it store.Item) []byte {
 	if it.Encoding() == store.EncListpack {
 		return rdb.AppendString(rdb.AppendType(dst, rdb.TypeSetListpack), it.Value())
 	}
-	return setType{}.Encode(dst, it)
+	return Type{}.Encode(dst, it)
 }
 
-// restoredSet is a decoded set, with at least one member and no duplicates.
-type restoredSet struct {
+// restored is a decoded set, with at least one member and no duplicates.
+type restored struct {
 	code    rdb.Type
 	members [][]byte // nil if the payload is an intset; may alias the payload
 	ints    store.Intset
 }
 
 // Decode reads and validates a payload.
-func (setType) Decode(code rdb.Type, r *rdb.Reader) (Restored, error) {
-	s := restoredSet{code: code}
+func (Type) Decode(code rdb.Type, r *rdb.Reader) (command.Restored, error) {
+	s := restored{code: code}
 	if code == rdb.TypeSet {
 		n, err := r.Count(1)
 		if err != nil {
@@ -79,7 +80,7 @@ func (setType) Decode(code rdb.Type, r *rdb.Reader) (Restored, error) {
 }
 
 // read reads n distinct members. It does not preallocate, because n is untrusted.
-func (s *restoredSet) read(n int, next func() ([]byte, error)) (Restored, error) {
+func (s *restored) read(n int, next func() ([]byte, error)) (command.Restored, error) {
 	if n == 0 {
 		return nil, rdb.ErrFormat
 	}
@@ -90,13 +91,13 @@ func (s *restoredSet) read(n int, next func() ([]byte, error)) (Restored, error)
 		}
 		s.members = longcopy.Push(s.members, member)
 	}
-	if !Distinct(n, func(i int) []byte { return s.members[i] }) {
+	if !command.Distinct(n, func(i int) []byte { return s.members[i] }) {
 		return nil, rdb.ErrFormat
 	}
 	return s, nil
 }
 
-func (s *restoredSet) Create(c *Ctx, r store.Ref, it store.Item, at int64, large bool) store.Item {
+func (s *restored) Create(c *command.Ctx, r store.Ref, it store.Item, at int64, large bool) store.Item {
 	t := c.KS.Thresholds()
 	n, form := len(s.members), store.EncIntset
 	if s.ints != nil {
@@ -124,7 +125,7 @@ func (s *restoredSet) Create(c *Ctx, r store.Ref, it store.Item, at int64, large
 	return b.Store(r, it, at, c.Now)
 }
 
-func (s *restoredSet) BlockBytes() int {
+func (s *restored) BlockBytes() int {
 	n := s.ints.Len() * store.BlocksFor(0)
 	for _, member := range s.members {
 		n += store.BlocksFor(len(member))
@@ -132,7 +133,7 @@ func (s *restoredSet) BlockBytes() int {
 	return n
 }
 
-func (s *restoredSet) Build(c *Ctx, slot uint16) *BuiltValue {
+func (s *restored) Build(c *command.Ctx, slot uint16) *command.BuiltValue {
 	if !isLargeSet(c, len(s.members)) {
 		return nil
 	}

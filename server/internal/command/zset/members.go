@@ -1,30 +1,31 @@
-package command
+package zset
 
 import (
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
 // zsetToChange opens the sorted set in argument i for writing, or replies with WRONGTYPE. A missing key is empty.
-func zsetToChange(c *Ctx, i int) (z store.Zset, r store.Ref, ok bool) {
+func zsetToChange(c *command.Ctx, i int) (z store.Zset, r store.Ref, ok bool) {
 	r = c.Ref(i)
 	it := c.LookupWrite(r)
-	if RejectWrongType(c, it, store.TypeZset) {
+	if command.RejectWrongType(c, it, store.TypeZset) {
 		return z, r, false
 	}
 	return c.KS.OpenZset(r, it, c.Now), r, true
 }
 
 // zsetToRead is zsetToChange for reading.
-func zsetToRead(c *Ctx, i int) (s store.Scores, ok bool) {
+func zsetToRead(c *command.Ctx, i int) (s store.Scores, ok bool) {
 	it := c.LookupRead(c.Ref(i))
-	if RejectWrongType(c, it, store.TypeZset) {
+	if command.RejectWrongType(c, it, store.TypeZset) {
 		return s, false
 	}
 	return store.ScoresOf(it), true
 }
 
-func scoreArg(c *Ctx, i int) (float64, bool) {
+func scoreArg(c *command.Ctx, i int) (float64, bool) {
 	f, ok := store.ParseScore(c.Args[i])
 	if !ok {
 		c.Out.Error(resp.ErrNotFloat)
@@ -32,19 +33,19 @@ func scoreArg(c *Ctx, i int) (float64, bool) {
 	return f, ok
 }
 
-// zsetAdd implements ZADD.
-func zsetAdd(c *Ctx) { addScores(c, 0) }
+// zadd implements ZADD.
+func zadd(c *command.Ctx) { addScores(c, 0) }
 
-// zsetIncrby implements ZINCRBY.
-func zsetIncrby(c *Ctx) { addScores(c, store.AddIncr) }
+// zincrby implements ZINCRBY.
+func zincrby(c *command.Ctx) { addScores(c, store.AddIncr) }
 
 // addScores implements ZADD and ZINCRBY.
-func addScores(c *Ctx, mode store.AddMode) {
+func addScores(c *command.Ctx, mode store.AddMode) {
 	mode, changes, first, ok := addOptions(c, mode)
 	if !ok {
 		return
 	}
-	scratch := ScratchOf[[]float64](c, store.TypeZset)
+	scratch := command.ScratchOf[[]float64](c, store.TypeZset)
 	scores := (*scratch)[:0]
 	for i := first; i < len(c.Args); i += 2 {
 		f, ok := scoreArg(c, i)
@@ -53,7 +54,7 @@ func addScores(c *Ctx, mode store.AddMode) {
 		}
 		scores = append(scores, f)
 	}
-	if cap(scores) <= MaxScratchLen {
+	if cap(scores) <= command.MaxScratchLen {
 		*scratch = scores
 	}
 	z, r, ok := zsetToChange(c, 1)
@@ -67,10 +68,10 @@ func addScores(c *Ctx, mode store.AddMode) {
 		switch res {
 		case store.AddNew:
 			added++
-			MarkChanged(c)
+			command.MarkChanged(c)
 		case store.AddUpdated:
 			updated++
-			MarkChanged(c)
+			command.MarkChanged(c)
 		case store.AddNaN:
 			c.Out.Error(errScoreNaN)
 			return
@@ -82,13 +83,13 @@ func addScores(c *Ctx, mode store.AddMode) {
 				c.Out.Double(score)
 			}
 			if added+updated > 0 {
-				NotifyWrite(c, store.EventZset, "zincr", r, was)
+				command.NotifyWrite(c, store.EventZset, "zincr", r, was)
 			}
 			return
 		}
 	}
 	if added+updated > 0 {
-		NotifyWrite(c, store.EventZset, "zadd", r, was)
+		command.NotifyWrite(c, store.EventZset, "zadd", r, was)
 	}
 	if changes {
 		added += updated
@@ -104,23 +105,23 @@ const (
 )
 
 // addOptions parses ZADD's options, or replies with an error. changes is CH, and first is the first score's position.
-func addOptions(c *Ctx, mode store.AddMode) (_ store.AddMode, changes bool, first int, ok bool) {
+func addOptions(c *command.Ctx, mode store.AddMode) (_ store.AddMode, changes bool, first int, ok bool) {
 options:
 	for first = 2; first < len(c.Args); first++ {
 		switch arg := c.Args[first]; {
 		case len(arg) > 4: // longer than any option
 			break options
-		case IsWord(arg, "nx"):
+		case command.IsWord(arg, "nx"):
 			mode |= store.AddNX
-		case IsWord(arg, "xx"):
+		case command.IsWord(arg, "xx"):
 			mode |= store.AddXX
-		case IsWord(arg, "gt"):
+		case command.IsWord(arg, "gt"):
 			mode |= store.AddGT
-		case IsWord(arg, "lt"):
+		case command.IsWord(arg, "lt"):
 			mode |= store.AddLT
-		case IsWord(arg, "ch"):
+		case command.IsWord(arg, "ch"):
 			changes = true
-		case IsWord(arg, "incr"):
+		case command.IsWord(arg, "incr"):
 			mode |= store.AddIncr
 		default:
 			break options
@@ -143,8 +144,8 @@ options:
 	return 0, false, 0, false
 }
 
-// zsetRemove implements ZREM.
-func zsetRemove(c *Ctx) {
+// zrem implements ZREM.
+func zrem(c *command.Ctx) {
 	z, r, ok := zsetToChange(c, 1)
 	if !ok {
 		return
@@ -154,26 +155,26 @@ func zsetRemove(c *Ctx) {
 		if !z.Remove(member) {
 			continue
 		}
-		MarkChanged(c)
+		command.MarkChanged(c)
 		if removed++; z.Len() == 0 {
 			c.KS.Delete(r, z.Item())
 			break
 		}
 	}
 	if removed > 0 {
-		NotifyRemoval(c, store.EventZset, "zrem", r, removed == size)
+		command.NotifyRemoval(c, store.EventZset, "zrem", r, removed == size)
 	}
 	c.Out.Int(removed)
 }
 
-// zsetScore implements ZSCORE.
-func zsetScore(c *Ctx) {
+// zscore implements ZSCORE.
+func zscore(c *command.Ctx) {
 	if s, ok := zsetToRead(c, 1); ok {
 		replyScore(c, &s, c.Args[2])
 	}
 }
 
-func replyScore(c *Ctx, s *store.Scores, member []byte) {
+func replyScore(c *command.Ctx, s *store.Scores, member []byte) {
 	if f, ok := s.Score(member); ok {
 		c.Out.Double(f)
 		return
@@ -181,8 +182,8 @@ func replyScore(c *Ctx, s *store.Scores, member []byte) {
 	c.Out.Null()
 }
 
-// zsetScores implements ZMSCORE.
-func zsetScores(c *Ctx) {
+// zmscore implements ZMSCORE.
+func zmscore(c *command.Ctx) {
 	s, ok := zsetToRead(c, 1)
 	if !ok {
 		return
@@ -193,26 +194,26 @@ func zsetScores(c *Ctx) {
 	}
 }
 
-// zsetCard implements ZCARD.
-func zsetCard(c *Ctx) {
+// zcard implements ZCARD.
+func zcard(c *command.Ctx) {
 	if s, ok := zsetToRead(c, 1); ok {
 		c.Out.Int(int64(s.Len()))
 	}
 }
 
-// zsetRank implements ZRANK.
-func zsetRank(c *Ctx) { replyRank(c, false) }
+// zrank implements ZRANK.
+func zrank(c *command.Ctx) { replyRank(c, false) }
 
-// zsetRevRank implements ZREVRANK.
-func zsetRevRank(c *Ctx) { replyRank(c, true) }
+// zrevrank implements ZREVRANK.
+func zrevrank(c *command.Ctx) { replyRank(c, true) }
 
-func replyRank(c *Ctx, reverse bool) {
+func replyRank(c *command.Ctx, reverse bool) {
 	withScore := len(c.Args) > 3
 	switch {
 	case len(c.Args) > 4:
 		c.Out.Error("ERR wrong number of arguments for '" + c.Row.FullName() + "' command")
 		return
-	case withScore && !IsWord(c.Args[3], "withscore"):
+	case withScore && !command.IsWord(c.Args[3], "withscore"):
 		c.Out.Error(resp.ErrSyntax)
 		return
 	}

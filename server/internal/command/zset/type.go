@@ -1,40 +1,43 @@
-package command
+// Package zset implements sorted sets: ZADD, ZRANGE, ZUNION and their like, including the blocking commands. The data
+// structure is [store.Zset]. Package geo stores its results through [Build] and [StorePrepared].
+package zset
 
 import (
 	"encoding/binary"
 	"math"
 	"strconv"
 
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/rdb"
 )
 
-// zsetType is the type of sorted sets.
-type zsetType struct{}
+// Type is the type of sorted sets.
+type Type struct{}
 
 var (
-	_ IncrementalCollection = zsetType{}
-	_ Buildable             = (*restoredZset)(nil)
+	_ command.IncrementalCollection = Type{}
+	_ command.Buildable             = (*restored)(nil)
 )
 
 // Describe returns the type's tag and RDB codes.
-func (zsetType) Describe() CoreInfo {
-	return CoreInfo{Tag: store.TypeZset, Codes: []rdb.Type{
+func (Type) Describe() command.CoreInfo {
+	return command.CoreInfo{Tag: store.TypeZset, Codes: []rdb.Type{
 		rdb.TypeZset, rdb.TypeZset2, rdb.TypeZsetZiplist, rdb.TypeZsetListpack,
 	}}
 }
 
 // Rows returns new rows for all commands on sorted sets.
-func (zsetType) Rows() []*Row { return append(zsetRows(), blockingZsetRows()...) }
+func (Type) Rows() []*command.Row { return append(nonBlockingRows(), blockingRows()...) }
 
 // Len counts the members.
-func (zsetType) Len(it store.Item) int {
+func (Type) Len(it store.Item) int {
 	s := store.ScoresOf(it)
 	return s.Len()
 }
 
 // EncodeStep appends n more members.
-func (zsetType) EncodeStep(dst []byte, it store.Item, p *DumpPosition, n int) (_ []byte, done bool) {
+func (Type) EncodeStep(dst []byte, it store.Item, p *command.DumpPosition, n int) (_ []byte, done bool) {
 	s := store.ScoresOf(it)
 	if !p.Begun {
 		dst = rdb.AppendLength(rdb.AppendType(dst, rdb.TypeZset2), uint64(s.Len()))
@@ -46,19 +49,19 @@ func (zsetType) EncodeStep(dst []byte, it store.Item, p *DumpPosition, n int) (_
 }
 
 // Patch repeats an edit on the copy.
-func (zsetType) Patch(w *ChunkWriter, _ store.Object, e *store.EditOp) {
+func (Type) Patch(w *command.ChunkWriter, _ store.Object, e *store.EditOp) {
 	switch e.Kind {
 	case store.EditRemove:
 		w.Emit("ZREM", w.Items...)
 	case store.EditRemoveRanks:
-		w.Emit("ZREMRANGEBYRANK", DecimalArg(e.Index), DecimalArg(e.Index+e.Count-1))
+		w.Emit("ZREMRANGEBYRANK", command.DecimalArg(e.Index), command.DecimalArg(e.Index+e.Count-1))
 	default:
 		addItems(w)
 	}
 }
 
 // addItems adds w.Items, in which binary scores and members alternate, to the copy. The first items create it.
-func addItems(w *ChunkWriter) {
+func addItems(w *command.ChunkWriter) {
 	score := func(i int) float64 { return math.Float64frombits(binary.LittleEndian.Uint64(w.Items[i])) }
 	if !w.Created() {
 		value := rdb.AppendLength(rdb.AppendType(w.Buffer[:0], rdb.TypeZset2), uint64(len(w.Items)/2))

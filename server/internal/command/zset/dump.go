@@ -1,23 +1,24 @@
-package command
+package zset
 
 import (
 	"math"
 
 	"github.com/ringcache/ringcache/internal/longcopy"
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/rdb"
 )
 
 // Encode avoids a listpack that only some servers can read.
-func (zsetType) Encode(dst []byte, it store.Item) []byte {
+func (Type) Encode(dst []byte, it store.Item) []byte {
 	if !it.HasLargeEncoding() && store.Packed(it.Value()).HasAmbiguousBacklen() {
 		return appendLargeZset(dst, it)
 	}
-	return zsetType{}.EncodeExact(dst, it)
+	return Type{}.EncodeExact(dst, it)
 }
 
 // EncodeExact preserves the listpack encoding.
-func (zsetType) EncodeExact(dst []byte, it store.Item) []byte {
+func (Type) EncodeExact(dst []byte, it store.Item) []byte {
 	if !it.HasLargeEncoding() {
 		return rdb.AppendString(rdb.AppendType(dst, rdb.TypeZsetListpack), it.Value())
 	}
@@ -34,20 +35,20 @@ func appendLargeZset(dst []byte, it store.Item) []byte {
 func appendScores(dst []byte, s *store.Scores, first, n int) []byte {
 	members := s.Range(s.Len()-first-n, n, true)
 	for e, f, ok := members.Next(); ok; e, f, ok = members.Next() {
-		dst = rdb.AppendFloat64(rdb.AppendString(dst, ElementText(e)), f)
+		dst = rdb.AppendFloat64(rdb.AppendString(dst, command.ElementText(e)), f)
 	}
 	return dst
 }
 
-// restoredZset is a decoded sorted set, with at least one member and no duplicates.
-type restoredZset struct {
+// restored is a decoded sorted set, with at least one member and no duplicates.
+type restored struct {
 	members []store.Scored // may alias the payload
 	packed  store.Packed   // set if the payload was a ziplist or listpack
 }
 
 // Decode reads and validates a payload.
-func (zsetType) Decode(code rdb.Type, r *rdb.Reader) (Restored, error) {
-	z := new(restoredZset)
+func (Type) Decode(code rdb.Type, r *rdb.Reader) (command.Restored, error) {
+	z := new(restored)
 	var err error
 	switch code {
 	case rdb.TypeZset, rdb.TypeZset2:
@@ -63,14 +64,14 @@ func (zsetType) Decode(code rdb.Type, r *rdb.Reader) (Restored, error) {
 			return nil, rdb.ErrFormat
 		}
 	}
-	if len(z.members) == 0 || !Distinct(len(z.members), func(i int) []byte { return z.members[i].Member }) {
+	if len(z.members) == 0 || !command.Distinct(len(z.members), func(i int) []byte { return z.members[i].Member }) {
 		return nil, rdb.ErrFormat
 	}
 	return z, nil
 }
 
 // readPairs reads members with their scores, in any order.
-func (z *restoredZset) readPairs(code rdb.Type, r *rdb.Reader) error {
+func (z *restored) readPairs(code rdb.Type, r *rdb.Reader) error {
 	n, err := r.Count(2)
 	if err != nil {
 		return err
@@ -94,7 +95,7 @@ func (z *restoredZset) readPairs(code rdb.Type, r *rdb.Reader) error {
 }
 
 // readPacked reads a ziplist or listpack, whose members must be sorted.
-func (z *restoredZset) readPacked(code rdb.Type, r *rdb.Reader) error {
+func (z *restored) readPacked(code rdb.Type, r *rdb.Reader) error {
 	b, err := r.String(nil)
 	if err != nil {
 		return err
@@ -137,7 +138,7 @@ func (z *restoredZset) readPacked(code rdb.Type, r *rdb.Reader) error {
 	return nil
 }
 
-func (z *restoredZset) Create(c *Ctx, r store.Ref, it store.Item, at int64, large bool) store.Item {
+func (z *restored) Create(c *command.Ctx, r store.Ref, it store.Item, at int64, large bool) store.Item {
 	// As in Redis, a packed payload stays packed even if a member exceeds zset-max-listpack-value.
 	if z.packed != nil && !large && len(z.members) <= c.KS.Thresholds().ZsetEntries {
 		return c.KS.SetPacked(r, it, store.TypeZset, store.EncListpack, z.packed, at, c.Now)
@@ -145,14 +146,14 @@ func (z *restoredZset) Create(c *Ctx, r store.Ref, it store.Item, at int64, larg
 	return c.KS.StoreScored(r, it, z.members, large, at, c.Now)
 }
 
-func (z *restoredZset) BlockBytes() (n int) {
+func (z *restored) BlockBytes() (n int) {
 	for i := range z.members {
 		n += store.BlocksFor(len(z.members[i].Member))
 	}
 	return n
 }
 
-func (z *restoredZset) Build(c *Ctx, slot uint16) *BuiltValue {
+func (z *restored) Build(c *command.Ctx, slot uint16) *command.BuiltValue {
 	if !isLargeZset(c, len(z.members)) {
 		return nil
 	}

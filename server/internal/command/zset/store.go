@@ -1,20 +1,21 @@
-package command
+package zset
 
 import (
 	"github.com/ringcache/ringcache/internal/longcopy"
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/rdb"
 )
 
 // storeScored overwrites the key with members, or deletes it if there are none, and replies with their number.
-func storeScored(c *Ctx, r store.Ref, members []store.Scored) {
-	if RejectResult(c, scoredBytes(members)) {
+func storeScored(c *command.Ctx, r store.Ref, members []store.Scored) {
+	if command.RejectResult(c, scoredBytes(members)) {
 		return
 	}
 	it := c.LookupWrite(r)
-	NotifyStore(c, c.Row, r, it, len(members) == 0)
+	command.NotifyStore(c, c.Row, r, it, len(members) == 0)
 	if len(members) > 0 {
-		EmitValue(c, r, c.KS.StoreScored(r, it, members, false, 0, c.Now))
+		command.EmitValue(c, r, c.KS.StoreScored(r, it, members, false, 0, c.Now))
 	} else if it.Exists() {
 		c.Del(r, it)
 	}
@@ -22,10 +23,10 @@ func storeScored(c *Ctx, r store.Ref, members []store.Scored) {
 }
 
 // StorePrepared stores the sorted set that a worker has prepared, and reports whether there was one.
-func StorePrepared(c *Ctx, r store.Ref) bool {
-	switch v := PreparedValue(c).(type) {
-	case *BuiltValue:
-		StoreBuilt(c, r, v)
+func StorePrepared(c *command.Ctx, r store.Ref) bool {
+	switch v := command.PreparedValue(c).(type) {
+	case *command.BuiltValue:
+		command.StoreBuilt(c, r, v)
 	case []store.Scored:
 		storeScored(c, r, v)
 	default:
@@ -35,22 +36,24 @@ func StorePrepared(c *Ctx, r store.Ref) bool {
 }
 
 // prepareScored offloads building a sorted set. members must not point into the keyspace.
-func prepareScored(c *Ctx, slot uint16, members []store.Scored) {
-	OffloadWrite(c, func(c *Ctx) any { return BuildZset(c, slot, members) })
+func prepareScored(c *command.Ctx, slot uint16, members []store.Scored) {
+	command.OffloadWrite(c, func(c *command.Ctx) any { return Build(c, slot, members) })
 }
 
 // isLargeZset reports whether n members are enough to build incrementally, which implies the large encoding.
-func isLargeZset(c *Ctx, n int) bool { return n > max(OffloadThreshold, c.KS.Thresholds().ZsetEntries) }
+func isLargeZset(c *command.Ctx, n int) bool {
+	return n > max(command.OffloadThreshold, c.KS.Thresholds().ZsetEntries)
+}
 
 // buildScored builds a sorted set from already sorted members.
-func buildScored(c *Ctx, slot uint16, members []store.Scored) *BuiltValue {
-	return BuildValue(c, slot, store.TypeZset, len(members), func(i int) int { return MemberCost(len(members[i].Member)) },
+func buildScored(c *command.Ctx, slot uint16, members []store.Scored) *command.BuiltValue {
+	return command.BuildValue(c, slot, store.TypeZset, len(members), func(i int) int { return command.MemberCost(len(members[i].Member)) },
 		func(to *store.Builder, i int) { to.AddScored(members[i]) })
 }
 
-// BuildZset sorts members and returns a *BuiltValue, or nil if the shard is full. A small set is built only when it is
+// Build sorts members and returns a *BuiltValue, or nil if the shard is full. A small set is built only when it is
 // stored, so the sorted members are returned instead. So are those of a set that does not fit, which is then refused.
-func BuildZset(c *Ctx, slot uint16, members []store.Scored) any {
+func Build(c *command.Ctx, slot uint16, members []store.Scored) any {
 	store.SortScored(members)
 	if !isLargeZset(c, len(members)) || c.ExceedsResult(scoredBytes(members)) {
 		return members

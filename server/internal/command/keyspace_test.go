@@ -98,7 +98,7 @@ func TestReplies(t *testing.T) {
 			{"LCS a b", "$6|mytext"},
 			{"LCS a b LEN", ":6"},
 			{"LCS a b IDX WITHMATCHLEN MINMATCHLEN 4", "*4|$7|matches|*1|*3|*2|:4|:7|*2|:5|:8|:4|$3|len|:6"},
-			{"LCS a b LEN IDX", "-" + errLCSBoth},
+			{"LCS a b LEN IDX", "-ERR If you want both the length and indexes, please just use IDX."},
 		},
 	} {
 		cl := newCluster(1)
@@ -112,7 +112,7 @@ func TestLCSLimit(t *testing.T) {
 	cl := newCluster(2)
 	cl.do([]byte("SET"), []byte("a"), make([]byte, 20_000))
 	cl.do([]byte("SET"), []byte("b"), make([]byte, 20_000))
-	wantReply(t, cl, "LCS a b LEN", "-"+errLCSMemory)
+	wantReply(t, cl, "LCS a b LEN", "-ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len")
 }
 
 func TestCrossSlot(t *testing.T) {

@@ -25,9 +25,9 @@ type Table struct {
 }
 
 // NewTable builds a table of this package's commands, the given rows and those of the types. Use it through
-// all.NewTable, which supplies both. It panics if a row is malformed, or if a family is missing.
+// all.NewTable, which supplies them. It panics if a row is malformed, or if a family is missing.
 func NewTable(rows []*Row, coreTypes []CoreType, valueTypes []ValueType) *Table {
-	core, coreRows := registerCoreTypes(append(coreTypes, stringType{}))
+	core, coreRows := registerCoreTypes(coreTypes)
 	types, typeRows := registerTypes(valueTypes)
 	rows = slices.Concat(rows, connRows(), keyRows(), expireRows(), waitRows(), multiRows(), scriptRows(), pubsubRows(),
 		dumpRows(), migrateRows(), coreRows, typeRows)

@@ -1,4 +1,4 @@
-// Package all lists the value types and the families of commands that have their own packages. Nodes, backups, imports,
+// Package all lists the data types and the families of commands that have their own packages. Nodes, backups, imports,
 // the generated reference and tests all build their tables here, so each can apply every write that a node replicates.
 package all
 
@@ -16,6 +16,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command/set"
 	"github.com/ringcache/ringcache/server/internal/command/sort"
 	"github.com/ringcache/ringcache/server/internal/command/stream"
+	"github.com/ringcache/ringcache/server/internal/command/strings"
 	"github.com/ringcache/ringcache/server/internal/command/zset"
 )
 
@@ -24,6 +25,7 @@ var coreTypes = []command.CoreType{
 	list.Type{},
 	set.Type{},
 	stream.Type{},
+	strings.Type{},
 	zset.Type{},
 }
 

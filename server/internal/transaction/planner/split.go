@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/command/strings"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
@@ -81,7 +82,7 @@ func msetnx(w *work, c *call) stage {
 // msetex sets keys with one expiry time. It resolves a relative TTL itself, because a participant with a skewed clock
 // would use its own.
 func msetex(w *work, c *call) stage {
-	m, errReply := command.ParseMsetex(c.Row, c.Args, w.now)
+	m, errReply := strings.ParseMsetex(c.Row, c.Args, w.now)
 	if errReply != nil {
 		return finished(errReply)
 	}

@@ -1,6 +1,7 @@
-package command
+package strings
 
 import (
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -8,8 +9,9 @@ import (
 // setOptions are the options of SET, MSETEX and GETEX.
 type setOptions struct {
 	get, keepTTL, persist bool
-	cond, comparison      WriteCondition // NX or XX; IFEQ or its like. Redis accepts both, if the comparison is first.
-	unit                  ExpiryUnit
+	cond                  command.WriteCondition // NX or XX
+	comparison            command.WriteCondition // IFEQ or its like; Redis also accepts cond, if that comes second
+	unit                  command.ExpiryUnit
 	expiry, operand       int // positions of the expiry and of the comparison's operand, or 0
 }
 
@@ -23,25 +25,25 @@ const (
 )
 
 // parseSetOptions parses c.Args[i:], or replies with an error. Conflicts and repeats are treated as in Redis.
-func parseSetOptions(c *Ctx, i int, syntax optionSyntax) (o setOptions, ok bool) {
+func parseSetOptions(c *command.Ctx, i int, syntax optionSyntax) (o setOptions, ok bool) {
 	for ; i < len(c.Args); i++ {
 		arg := c.Args[i]
 		last := i == len(c.Args)-1
-		if unit, isUnit := ExpiryOption(arg); isUnit && !last && !o.keepTTL && !o.persist && (o.expiry == 0 || o.unit == unit) {
+		if unit, isUnit := command.ExpiryOption(arg); isUnit && !last && !o.keepTTL && !o.persist && (o.expiry == 0 || o.unit == unit) {
 			i++
 			o.unit, o.expiry = unit, i
 			continue
 		}
-		switch cond := ConditionOption(arg); {
-		case syntax != getexSyntax && (cond == IfAbsent || cond == IfPresent) && o.cond.Choose(cond):
-		case syntax == setSyntax && cond.Compares() && !last && o.cond == Unconditional && o.comparison.Choose(cond):
+		switch cond := command.ConditionOption(arg); {
+		case syntax != getexSyntax && (cond == command.IfAbsent || cond == command.IfPresent) && o.cond.Choose(cond):
+		case syntax == setSyntax && cond.Compares() && !last && o.cond == command.Unconditional && o.comparison.Choose(cond):
 			i++
 			o.operand = i
-		case syntax == setSyntax && IsWord(arg, "get"):
+		case syntax == setSyntax && command.IsWord(arg, "get"):
 			o.get = true
-		case syntax != getexSyntax && IsWord(arg, "keepttl") && o.expiry == 0:
+		case syntax != getexSyntax && command.IsWord(arg, "keepttl") && o.expiry == 0:
 			o.keepTTL = true
-		case syntax == getexSyntax && IsWord(arg, "persist") && o.expiry == 0:
+		case syntax == getexSyntax && command.IsWord(arg, "persist") && o.expiry == 0:
 			o.persist = true
 		default:
 			c.Out.Error(resp.ErrSyntax)
@@ -51,7 +53,7 @@ func parseSetOptions(c *Ctx, i int, syntax optionSyntax) (o setOptions, ok bool)
 	return o, true
 }
 
-func stringSet(c *Ctx) {
+func set(c *command.Ctx) {
 	r := c.Ref(1)
 	if len(c.Args) == 3 {
 		putString(c, r, c.LookupWrite(r), c.Args[2], 0)
@@ -64,7 +66,7 @@ func stringSet(c *Ctx) {
 	}
 	var at int64
 	if o.expiry != 0 {
-		if at, ok = ExpiryArg(c, o.expiry, o.unit); !ok {
+		if at, ok = command.ExpiryArg(c, o.expiry, o.unit); !ok {
 			return
 		}
 	}
@@ -95,7 +97,7 @@ func stringSet(c *Ctx) {
 	c.ReplicateByValue()
 	putString(c, r, it, c.Args[2], at)
 	if o.expiry != 0 {
-		Notify(c, store.EventGeneric, "expire", r)
+		command.Notify(c, store.EventGeneric, "expire", r)
 	}
 	if !o.get {
 		c.Out.OK()
@@ -103,12 +105,12 @@ func stringSet(c *Ctx) {
 }
 
 // replyValue replies with the item's string, or null. For another type it replies with WRONGTYPE and returns false.
-func replyValue(c *Ctx, it store.Item) (ok bool) {
+func replyValue(c *command.Ctx, it store.Item) (ok bool) {
 	switch {
-	case RejectWrongType(c, it, store.TypeString):
+	case command.RejectWrongType(c, it, store.TypeString):
 		return false
 	case c.Applying(): // a replica discards the reply
-	case it.Exists() && RejectBytes(c, it.Len()):
+	case it.Exists() && command.RejectBytes(c, it.Len()):
 		return false
 	case !it.Exists():
 		c.Out.Null()
@@ -121,14 +123,14 @@ func replyValue(c *Ctx, it store.Item) (ok bool) {
 	return true
 }
 
-func stringGet(c *Ctx) {
+func get(c *command.Ctx) {
 	r := c.Ref(1)
-	if it := c.LookupRead(r); !ReplyZeroCopy(c, it) {
+	if it := c.LookupRead(r); !command.ReplyZeroCopy(c, it) {
 		replyValue(c, it)
 	}
 }
 
-func stringGetex(c *Ctx) {
+func getex(c *command.Ctx) {
 	o, ok := parseSetOptions(c, 2, getexSyntax)
 	if !ok {
 		return
@@ -139,12 +141,12 @@ func stringGetex(c *Ctx) {
 		c.Out.Null()
 		return
 	}
-	if RejectWrongType(c, it, store.TypeString) {
+	if command.RejectWrongType(c, it, store.TypeString) {
 		return
 	}
 	var at int64
 	if o.expiry != 0 {
-		if at, ok = ExpiryArg(c, o.expiry, o.unit); !ok {
+		if at, ok = command.ExpiryArg(c, o.expiry, o.unit); !ok {
 			return
 		}
 	}
@@ -153,28 +155,28 @@ func stringGetex(c *Ctx) {
 	}
 	c.ReplicateByValue()
 	switch {
-	case o.expiry != 0 && !o.unit.IsRelative() && AlreadyExpired(c, at):
+	case o.expiry != 0 && !o.unit.IsRelative() && command.AlreadyExpired(c, at):
 		c.Del(r, it)
-		NotifyDel(c, r)
+		command.NotifyDel(c, r)
 	case o.expiry != 0:
 		c.SetExpiry(r, it, at)
-		Notify(c, store.EventGeneric, "expire", r)
+		command.Notify(c, store.EventGeneric, "expire", r)
 	case o.persist && it.ExpireAt() != 0:
 		c.SetExpiry(r, it, 0)
-		Notify(c, store.EventGeneric, "persist", r)
+		command.Notify(c, store.EventGeneric, "persist", r)
 	}
 }
 
-func stringGetdel(c *Ctx) {
+func getdel(c *command.Ctx) {
 	r := c.Ref(1)
 	it := c.LookupReadWrite(r)
 	if replyValue(c, it) && it.Exists() {
 		c.Del(r, it)
-		NotifyDel(c, r)
+		command.NotifyDel(c, r)
 	}
 }
 
-func stringGetset(c *Ctx) {
+func getset(c *command.Ctx) {
 	r := c.Ref(1)
 	it := c.LookupReadWrite(r)
 	if replyValue(c, it) {
@@ -182,7 +184,7 @@ func stringGetset(c *Ctx) {
 	}
 }
 
-func stringSetnx(c *Ctx) {
+func setnx(c *command.Ctx) {
 	r := c.Ref(1)
 	it := c.LookupWrite(r)
 	if it.Exists() {
@@ -193,29 +195,29 @@ func stringSetnx(c *Ctx) {
 	c.Out.Int(1)
 }
 
-func stringSetex(c *Ctx) { setWithExpiry(c, AfterSeconds) }
+func setex(c *command.Ctx) { setWithExpiry(c, command.AfterSeconds) }
 
-func stringPsetex(c *Ctx) { setWithExpiry(c, AfterMillis) }
+func psetex(c *command.Ctx) { setWithExpiry(c, command.AfterMillis) }
 
-func setWithExpiry(c *Ctx, unit ExpiryUnit) {
-	at, ok := ExpiryArg(c, 2, unit)
+func setWithExpiry(c *command.Ctx, unit command.ExpiryUnit) {
+	at, ok := command.ExpiryArg(c, 2, unit)
 	if !ok {
 		return
 	}
 	r := c.Ref(1)
 	c.ReplicateByValue()
 	putString(c, r, c.LookupWrite(r), c.Args[3], at)
-	Notify(c, store.EventGeneric, "expire", r)
+	command.Notify(c, store.EventGeneric, "expire", r)
 	c.Out.OK()
 }
 
-func stringMget(c *Ctx) {
-	guard := NewRepeatGuard(c)
+func mget(c *command.Ctx) {
+	guard := command.NewRepeatGuard(c)
 	c.Out.Array(len(c.Args) - 1)
 	for i := 1; i < len(c.Args); i++ {
 		if it := c.LookupRead(c.Ref(i)); it.Exists() && it.Type() == store.TypeString {
 			val := it.Value()
-			if len(val) > PreallocThreshold && cap(c.Out.B)-len(c.Out.B) < len(val) && !growForAll(c, i, &guard) {
+			if len(val) > command.PreallocThreshold && cap(c.Out.B)-len(c.Out.B) < len(val) && !growForAll(c, i, &guard) {
 				return
 			}
 			c.Out.Bulk(val)
@@ -229,7 +231,7 @@ func stringMget(c *Ctx) {
 }
 
 // growForAll preallocates output for the values of c.Args[i:]. It returns false if the reply is refused.
-func growForAll(c *Ctx, i int, guard *RepeatGuard) bool {
+func growForAll(c *command.Ctx, i int, guard *command.RepeatGuard) bool {
 	const header = 16 // bytes of framing per value
 	n := 0
 	for ; i < len(c.Args); i++ {
@@ -238,15 +240,15 @@ func growForAll(c *Ctx, i int, guard *RepeatGuard) bool {
 	if n > c.Table.Limits.LongReply && guard.Reject(&c.Out, c.Args[1:], c.StringSize) {
 		return false
 	}
-	return GrowReply(c, n)
+	return command.GrowReply(c, n)
 }
 
-func stringMset(c *Ctx) {
+func mset(c *command.Ctx) {
 	setPairs(c)
 	c.Out.OK()
 }
 
-func stringMsetnx(c *Ctx) {
+func msetnx(c *command.Ctx) {
 	for i := 1; i < len(c.Args); i += 2 {
 		if c.LookupWrite(c.Ref(i)).Exists() {
 			c.Out.Int(0)
@@ -257,7 +259,7 @@ func stringMsetnx(c *Ctx) {
 	c.Out.Int(1)
 }
 
-func setPairs(c *Ctx) {
+func setPairs(c *command.Ctx) {
 	for i := 1; i < len(c.Args); i += 2 {
 		r := c.Ref(i)
 		putString(c, r, c.LookupWrite(r), c.Args[i+1], 0)
@@ -265,23 +267,23 @@ func setPairs(c *Ctx) {
 }
 
 // setKeyFlags returns the key flags of a SET call, which reads the old value only with GET or a comparison.
-func setKeyFlags(args [][]byte) KeyFlag {
-	flags := KeyOW | KeyUpdate
+func setKeyFlags(args [][]byte) command.KeyFlag {
+	flags := command.KeyOW | command.KeyUpdate
 	for _, a := range args[3:] {
-		if IsWord(a, "get") {
-			return KeyRW | KeyAccess | KeyUpdate
+		if command.IsWord(a, "get") {
+			return command.KeyRW | command.KeyAccess | command.KeyUpdate
 		}
-		if ConditionOption(a).Compares() {
-			flags = KeyRW | KeyUpdate | KeyCompared
+		if command.ConditionOption(a).Compares() {
+			flags = command.KeyRW | command.KeyUpdate | command.KeyCompared
 		}
 	}
 	return flags
 }
 
 // putString stores a string, and emits the keyspace events of SET.
-func putString(c *Ctx, r store.Ref, it store.Item, val []byte, at int64) {
+func putString(c *command.Ctx, r store.Ref, it store.Item, val []byte, at int64) {
 	c.SetString(r, it, val, at)
 	if c.KS.Events() != nil { // saves a call on this hot path, because NotifyWrite is too large to be inlined
-		NotifyWrite(c, store.EventString, "set", r, it)
+		command.NotifyWrite(c, store.EventString, "set", r, it)
 	}
 }

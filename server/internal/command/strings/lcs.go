@@ -1,9 +1,10 @@
-package command
+package strings
 
 import (
 	"bytes"
 	"slices"
 
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/datatype/lcs"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -14,16 +15,16 @@ const (
 	errLCSMemory = "ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len"
 )
 
-// stringLcs implements LCS. The work is quadratic, so it runs on copies of the strings, without latches. In a
+// runLCS implements LCS. The work is quadratic, so it runs on copies of the strings, without latches. In a
 // transaction or script, which holds them, lcsTooLong bounds the time that it takes.
-func stringLcs(c *Ctx) {
-	if values, ok := CopyStringPair(c, errLCSType, lcsMemory); ok {
+func runLCS(c *command.Ctx) {
+	if values, ok := command.CopyStringPair(c, errLCSType, lcsMemory); ok {
 		replyLCS(c, values[0], values[1])
 	}
 }
 
-// gatherLcs implements LCS of keys on different primaries.
-func gatherLcs(c *Ctx, replies [][]byte) {
+// gatherLCS implements LCS of keys on different primaries.
+func gatherLCS(c *command.Ctx, replies [][]byte) {
 	var values [2][]byte
 	for i, reply := range replies {
 		v, ok := resp.ParseBulk(reply)
@@ -40,7 +41,7 @@ func gatherLcs(c *Ctx, replies [][]byte) {
 		}
 		values[i] = v
 	}
-	if AcquireBudget(c, lcsMemory(len(values[0]), len(values[1]))) {
+	if command.AcquireBudget(c, lcsMemory(len(values[0]), len(values[1]))) {
 		replyLCS(c, values[0], values[1])
 	}
 }
@@ -50,18 +51,18 @@ type lcsOptions struct {
 	minLength                  int64
 }
 
-func parseLCSOptions(c *Ctx) (o lcsOptions, ok bool) {
+func parseLCSOptions(c *command.Ctx) (o lcsOptions, ok bool) {
 	for i := 3; i < len(c.Args); i++ {
 		switch arg := c.Args[i]; {
-		case IsWord(arg, "idx"):
+		case command.IsWord(arg, "idx"):
 			o.ranges = true
-		case IsWord(arg, "len"):
+		case command.IsWord(arg, "len"):
 			o.length = true
-		case IsWord(arg, "withmatchlen"):
+		case command.IsWord(arg, "withmatchlen"):
 			o.withLength = true
-		case IsWord(arg, "minmatchlen") && i+1 < len(c.Args):
+		case command.IsWord(arg, "minmatchlen") && i+1 < len(c.Args):
 			i++
-			if o.minLength, ok = IntArg(c, i); !ok {
+			if o.minLength, ok = command.IntArg(c, i); !ok {
 				return o, false
 			}
 		default:
@@ -79,10 +80,10 @@ func parseLCSOptions(c *Ctx) (o lcsOptions, ok bool) {
 // lcsTooLong reports whether Redis would reject these lengths, because its dynamic programming table gets too large.
 func lcsTooLong(a, b int) bool {
 	const cell = 4 // bytes per cell of Redis's table
-	return (int64(a)+1)*(int64(b)+1)*cell > MaxString
+	return (int64(a)+1)*(int64(b)+1)*cell > command.MaxString
 }
 
-func replyLCS(c *Ctx, a, b []byte) {
+func replyLCS(c *command.Ctx, a, b []byte) {
 	o, ok := parseLCSOptions(c)
 	if !ok {
 		return
@@ -101,7 +102,7 @@ func replyLCS(c *Ctx, a, b []byte) {
 	}
 }
 
-func lcsRanges(c *Ctx, t *lcs.Table, o lcsOptions) {
+func lcsRanges(c *command.Ctx, t *lcs.Table, o lcsOptions) {
 	ranges := slices.DeleteFunc(t.Ranges(), func(r lcs.Range) bool { return int64(r.Len) < o.minLength })
 	c.Out.Map(2)
 	c.Out.BulkString("matches")

@@ -1,25 +1,26 @@
-package command
+package strings
 
 import (
 	"math"
 
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/datatype/longdouble"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-func stringIncr(c *Ctx) { incrementBy(c, 1) }
+func incr(c *command.Ctx) { incrementBy(c, 1) }
 
-func stringDecr(c *Ctx) { incrementBy(c, -1) }
+func decr(c *command.Ctx) { incrementBy(c, -1) }
 
-func stringIncrby(c *Ctx) {
-	if n, ok := IntArg(c, 2); ok {
+func incrby(c *command.Ctx) {
+	if n, ok := command.IntArg(c, 2); ok {
 		incrementBy(c, n)
 	}
 }
 
-func stringDecrby(c *Ctx) {
-	n, ok := IntArg(c, 2)
+func decrby(c *command.Ctx) {
+	n, ok := command.IntArg(c, 2)
 	switch {
 	case !ok:
 	case n == math.MinInt64: // cannot be negated
@@ -29,10 +30,10 @@ func stringDecrby(c *Ctx) {
 	}
 }
 
-func incrementBy(c *Ctx, delta int64) {
+func incrementBy(c *command.Ctx, delta int64) {
 	r := c.Ref(1)
 	it := c.LookupWrite(r)
-	if RejectWrongType(c, it, store.TypeString) {
+	if command.RejectWrongType(c, it, store.TypeString) {
 		return
 	}
 	var n, at int64
@@ -50,15 +51,15 @@ func incrementBy(c *Ctx, delta int64) {
 		return
 	}
 	c.SetInt(r, it, n, at)
-	NotifyWrite(c, store.EventString, "incrby", r, it)
+	command.NotifyWrite(c, store.EventString, "incrby", r, it)
 	c.Out.Int(n)
 }
 
-// stringIncrbyfloat implements INCRBYFLOAT. It replicates the result, so that all replicas hold the same digits.
-func stringIncrbyfloat(c *Ctx) {
+// incrbyfloat implements INCRBYFLOAT. It replicates the result, so that all replicas hold the same digits.
+func incrbyfloat(c *command.Ctx) {
 	r := c.Ref(1)
 	it := c.LookupWrite(r)
-	if RejectWrongType(c, it, store.TypeString) {
+	if command.RejectWrongType(c, it, store.TypeString) {
 		return
 	}
 	var at int64
@@ -73,7 +74,7 @@ func stringIncrbyfloat(c *Ctx) {
 	}
 	c.ReplicateByValue()
 	c.SetAs(r, it, sum, floatEncoding(sum), at)
-	NotifyWrite(c, store.EventString, "incrbyfloat", r, it)
+	command.NotifyWrite(c, store.EventString, "incrbyfloat", r, it)
 	c.Out.Bulk(sum)
 }
 

@@ -1,4 +1,4 @@
-package command
+package strings
 
 import (
 	"math"
@@ -6,27 +6,29 @@ import (
 	"strconv"
 
 	"github.com/ringcache/ringcache/internal/feature"
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/datatype/longdouble"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-func increxRow() *Row {
-	return &Row{
-		Name: "increx", Arity: -2, Flags: Write | DenyOOM | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
-		Group: "string", Since: "8.8.0", Complexity: "O(1)",
+func increxRow() *command.Row {
+	return &command.Row{
+		Name: "increx", Arity: -2, Flags: command.Write | command.DenyOOM | command.Fast, FirstKey: 1, LastKey: 1, KeyStep: 1,
+		ACL: []string{"string"}, Group: "string", Since: "8.8.0", Complexity: "O(1)",
 		Summary: "Increments a number within bounds, and optionally changes its TTL. Returns the value and the applied increment.",
-		Specs:   []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyUpdate, 1)},
-		Params: []Param{
-			KeyParam("key", 0),
-			OneOf("increment", TypedParam("float", TypeDouble).WithToken("BYFLOAT"), IntParam("integer").WithToken("BYINT")).Opt(),
-			TokenParam("saturate", "SATURATE").Opt(),
-			StrParam("lowerbound").WithToken("LBOUND").Opt(),
-			StrParam("upperbound").WithToken("UBOUND").Opt(),
-			ExpirationParam(TokenParam("persist", "PERSIST")),
-			TokenParam("enx", "ENX").Opt(),
+		Specs:   []command.KeySpec{command.OneKeySpec(command.KeyRW|command.KeyAccess|command.KeyUpdate, 1)},
+		Params: []command.Param{
+			command.KeyParam("key", 0),
+			command.OneOf("increment", command.TypedParam("float", command.TypeDouble).WithToken("BYFLOAT"),
+				command.IntParam("integer").WithToken("BYINT")).Opt(),
+			command.TokenParam("saturate", "SATURATE").Opt(),
+			command.StrParam("lowerbound").WithToken("LBOUND").Opt(),
+			command.StrParam("upperbound").WithToken("UBOUND").Opt(),
+			command.ExpirationParam(command.TokenParam("persist", "PERSIST")),
+			command.TokenParam("enx", "ENX").Opt(),
 		},
-		Needs: Always(feature.Redis8), Fn: stringIncrex,
+		Needs: command.Always(feature.Redis8), Fn: increx,
 	}
 }
 
@@ -37,7 +39,7 @@ type increxCall struct {
 	byInt                  int64
 	byFloat                *big.Float // nil for an integer increment
 	lower, upper, expiry   int        // argument positions, or 0
-	unit                   ExpiryUnit
+	unit                   command.ExpiryUnit
 	saturate, persist, enx bool
 
 	// Set by lookup.
@@ -46,7 +48,7 @@ type increxCall struct {
 	it store.Item
 }
 
-func stringIncrex(c *Ctx) {
+func increx(c *command.Ctx) {
 	switch x := (increxCall{byInt: 1}); {
 	case !x.parse(c):
 	case x.byFloat != nil:
@@ -57,30 +59,30 @@ func stringIncrex(c *Ctx) {
 }
 
 // parse reads the options, or replies with an error. The bounds are parsed later, when their type is known.
-func (x *increxCall) parse(c *Ctx) (ok bool) {
+func (x *increxCall) parse(c *command.Ctx) (ok bool) {
 	hasIncrement := false
 	for i := 2; i < len(c.Args); i++ {
 		arg, hasValue := c.Args[i], i+1 < len(c.Args)
-		switch unit, isUnit := ExpiryOption(arg); {
-		case (IsWord(arg, "byint") || IsWord(arg, "byfloat")) && hasValue && !hasIncrement:
+		switch unit, isUnit := command.ExpiryOption(arg); {
+		case (command.IsWord(arg, "byint") || command.IsWord(arg, "byfloat")) && hasValue && !hasIncrement:
 			i, hasIncrement = i+1, true
-			if !x.parseIncrement(c, i, IsWord(arg, "byfloat")) {
+			if !x.parseIncrement(c, i, command.IsWord(arg, "byfloat")) {
 				return false
 			}
-		case IsWord(arg, "lbound") && hasValue && x.lower == 0:
+		case command.IsWord(arg, "lbound") && hasValue && x.lower == 0:
 			i++
 			x.lower = i
-		case IsWord(arg, "ubound") && hasValue && x.upper == 0:
+		case command.IsWord(arg, "ubound") && hasValue && x.upper == 0:
 			i++
 			x.upper = i
 		case isUnit && hasValue && x.expiry == 0 && !x.persist:
 			i++
 			x.expiry, x.unit = i, unit
-		case IsWord(arg, "saturate") && !x.saturate:
+		case command.IsWord(arg, "saturate") && !x.saturate:
 			x.saturate = true
-		case IsWord(arg, "persist") && !x.persist && !x.enx && x.expiry == 0:
+		case command.IsWord(arg, "persist") && !x.persist && !x.enx && x.expiry == 0:
 			x.persist = true
-		case IsWord(arg, "enx") && !x.enx && !x.persist:
+		case command.IsWord(arg, "enx") && !x.enx && !x.persist:
 			x.enx = true
 		default:
 			c.Out.Error(resp.ErrSyntax)
@@ -90,7 +92,7 @@ func (x *increxCall) parse(c *Ctx) (ok bool) {
 	return true
 }
 
-func (x *increxCall) parseIncrement(c *Ctx, i int, float bool) (ok bool) {
+func (x *increxCall) parseIncrement(c *command.Ctx, i int, float bool) (ok bool) {
 	if !float {
 		return namedIntArg(c, i, "Increment", &x.byInt)
 	}
@@ -102,7 +104,7 @@ func (x *increxCall) parseIncrement(c *Ctx, i int, float bool) (ok bool) {
 }
 
 // namedIntArg parses argument i into dst, or replies with an error that names it. If i is 0, dst keeps its default.
-func namedIntArg(c *Ctx, i int, name string, dst *int64) (ok bool) {
+func namedIntArg(c *command.Ctx, i int, name string, dst *int64) (ok bool) {
 	if i == 0 {
 		return true
 	}
@@ -113,7 +115,7 @@ func namedIntArg(c *Ctx, i int, name string, dst *int64) (ok bool) {
 }
 
 // namedFloatArg is namedIntArg for a long double.
-func namedFloatArg(c *Ctx, i int, name string, dst **big.Float) (ok bool) {
+func namedFloatArg(c *command.Ctx, i int, name string, dst **big.Float) (ok bool) {
 	if i == 0 {
 		return true
 	}
@@ -124,9 +126,9 @@ func namedFloatArg(c *Ctx, i int, name string, dst **big.Float) (ok bool) {
 }
 
 // lookup checks the expiry and finds the key, or replies with an error.
-func (x *increxCall) lookup(c *Ctx) (ok bool) {
+func (x *increxCall) lookup(c *command.Ctx) (ok bool) {
 	if x.expiry != 0 {
-		if x.at, ok = ExpiryArg(c, x.expiry, x.unit); !ok {
+		if x.at, ok = command.ExpiryArg(c, x.expiry, x.unit); !ok {
 			return false
 		}
 	} else if x.enx {
@@ -135,10 +137,10 @@ func (x *increxCall) lookup(c *Ctx) (ok bool) {
 	}
 	x.r = c.Ref(1)
 	x.it = c.LookupWrite(x.r)
-	return !RejectWrongType(c, x.it, store.TypeString)
+	return !command.RejectWrongType(c, x.it, store.TypeString)
 }
 
-func (x *increxCall) addInt(c *Ctx) {
+func (x *increxCall) addInt(c *command.Ctx) {
 	var old, lower, upper int64 = 0, math.MinInt64, math.MaxInt64
 	if !namedIntArg(c, x.lower, "LBOUND", &lower) || !namedIntArg(c, x.upper, "UBOUND", &upper) {
 		return
@@ -184,7 +186,7 @@ func saturatingAdd(a, b int64) (sum int64, exact bool) {
 	return a + b, true
 }
 
-func (x *increxCall) addFloat(c *Ctx) {
+func (x *increxCall) addFloat(c *command.Ctx) {
 	lower, upper := longdouble.Min, longdouble.Max
 	if !namedFloatArg(c, x.lower, "LBOUND", &lower) || !namedFloatArg(c, x.upper, "UBOUND", &upper) {
 		return
@@ -221,12 +223,12 @@ func (x *increxCall) addFloat(c *Ctx) {
 		x.write(c, text, floatEncoding(text), "incrbyfloat")
 	}
 	c.Out.Array(2)
-	ReplyDoubleText(c, text)
-	ReplyDoubleText(c, longdouble.Format(applied))
+	command.ReplyDoubleText(c, text)
+	command.ReplyDoubleText(c, longdouble.Format(applied))
 }
 
 // finiteValue parses a string as a long double, or replies with an error. A missing key counts as 0.
-func finiteValue(c *Ctx, it store.Item) (f *big.Float, ok bool) {
+func finiteValue(c *command.Ctx, it store.Item) (f *big.Float, ok bool) {
 	if !it.Exists() {
 		return new(big.Float), true
 	}
@@ -242,7 +244,7 @@ func finiteValue(c *Ctx, it store.Item) (f *big.Float, ok bool) {
 }
 
 // write stores the result with its expiry. A time in the past deletes the key instead.
-func (x *increxCall) write(c *Ctx, val []byte, enc store.Encoding, event string) {
+func (x *increxCall) write(c *command.Ctx, val []byte, enc store.Encoding, event string) {
 	var at int64
 	if x.it.Exists() {
 		at = x.it.ExpireAt()
@@ -253,18 +255,18 @@ func (x *increxCall) write(c *Ctx, val []byte, enc store.Encoding, event string)
 	case x.persist && at != 0:
 		at, ttlEvent = 0, "persist"
 	case x.at == 0 || x.enx && at != 0:
-	case AlreadyExpired(c, x.at):
+	case command.AlreadyExpired(c, x.at):
 		if x.it.Exists() {
 			c.Del(x.r, x.it)
-			NotifyDel(c, x.r)
+			command.NotifyDel(c, x.r)
 		}
 		return
 	default:
 		at, ttlEvent = x.at, "expire"
 	}
 	c.SetAs(x.r, x.it, val, enc, at)
-	NotifyWrite(c, store.EventString, event, x.r, x.it)
+	command.NotifyWrite(c, store.EventString, event, x.r, x.it)
 	if ttlEvent != "" {
-		Notify(c, store.EventGeneric, ttlEvent, x.r)
+		command.Notify(c, store.EventGeneric, ttlEvent, x.r)
 	}
 }

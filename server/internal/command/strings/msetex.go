@@ -1,29 +1,30 @@
-package command
+package strings
 
 import (
 	"math"
 	"strconv"
 
 	"github.com/ringcache/ringcache/internal/feature"
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-func msetexRow() *Row {
-	keys := NumKeysSpec(KeyOW|KeyUpdate, 1)
+func msetexRow() *command.Row {
+	keys := command.NumKeysSpec(command.KeyOW|command.KeyUpdate, 1)
 	keys.KeyStep = 2
-	return &Row{
-		Name: "msetex", Arity: -4, Flags: Write | DenyOOM | MovableKeys, Keys: msetexKeys, ACL: []string{"string"},
+	return &command.Row{
+		Name: "msetex", Arity: -4, Flags: command.Write | command.DenyOOM | command.MovableKeys, Keys: msetexKeys, ACL: []string{"string"},
 		Group: "string", Since: "8.4.0", Complexity: "O(N) for N keys",
 		Summary: "Sets multiple keys with one expiry time, optionally only if all or none of them exist.",
 		Tips:    []string{"request_policy:multi_shard", "response_policy:all_succeeded"},
-		Specs:   []KeySpec{keys},
-		Params: []Param{
-			IntParam("numkeys"),
-			BlockParam("data", KeyParam("key", 0), StrParam("value")).Repeated(),
-			OneOf("condition", ExistenceParams()...).Opt(),
-			ExpirationParam(TokenParam("keepttl", "KEEPTTL")),
+		Specs:   []command.KeySpec{keys},
+		Params: []command.Param{
+			command.IntParam("numkeys"),
+			command.BlockParam("data", command.KeyParam("key", 0), command.StrParam("value")).Repeated(),
+			command.OneOf("condition", command.ExistenceParams()...).Opt(),
+			command.ExpirationParam(command.TokenParam("keepttl", "KEEPTTL")),
 		},
-		Fanout: Fanout{Strategy: InPartsWithExpiry}, Needs: Always(feature.Redis8), Fn: stringMsetex,
+		Fanout: command.Fanout{Strategy: command.InPartsWithExpiry}, Needs: command.Always(feature.Redis8), Fn: msetex,
 	}
 }
 
@@ -58,14 +59,14 @@ type Msetex struct {
 }
 
 // ParseMsetex parses a call at the time now, in Unix milliseconds. If the call is invalid, it returns the error reply.
-func ParseMsetex(row *Row, args [][]byte, now int64) (m Msetex, errReply []byte) {
-	var c Ctx
+func ParseMsetex(row *command.Row, args [][]byte, now int64) (m Msetex, errReply []byte) {
+	var c command.Ctx
 	c.Row, c.Args, c.Now = row, args, now
 	m.parse(&c)
 	return m, c.Out.B
 }
 
-func (m *Msetex) parse(c *Ctx) (ok bool) {
+func (m *Msetex) parse(c *command.Ctx) (ok bool) {
 	end, errText := msetexPairsEnd(c.Args)
 	if errText != "" {
 		c.Out.Error(errText)
@@ -73,17 +74,17 @@ func (m *Msetex) parse(c *Ctx) (ok bool) {
 	}
 	m.Pairs = c.Args[msetexPairsAt:end]
 	if m.options, ok = parseSetOptions(c, end, msetexSyntax); ok && m.options.expiry != 0 {
-		m.at, ok = ExpiryArg(c, m.options.expiry, m.options.unit)
+		m.at, ok = command.ExpiryArg(c, m.options.expiry, m.options.unit)
 	}
 	return ok
 }
 
 // MustExist returns how many of the keys must exist, counting repeats, and whether the call has a condition at all.
 func (m *Msetex) MustExist() (keys int, conditional bool) {
-	if m.options.cond == IfPresent {
+	if m.options.cond == command.IfPresent {
 		return len(m.Pairs) / 2, true
 	}
-	return 0, m.options.cond == IfAbsent
+	return 0, m.options.cond == command.IfAbsent
 }
 
 // AppendExpiry appends the call's expiry option to args, in a form that means the same on every node.
@@ -97,13 +98,13 @@ func (m *Msetex) AppendExpiry(args [][]byte) [][]byte {
 	return args
 }
 
-func stringMsetex(c *Ctx) {
+func msetex(c *command.Ctx) {
 	var m Msetex
 	if !m.parse(c) {
 		return
 	}
 	cond, end := m.options.cond, msetexPairsAt+len(m.Pairs)
-	for i := msetexPairsAt; cond != Unconditional && i < end; i += 2 {
+	for i := msetexPairsAt; cond != command.Unconditional && i < end; i += 2 {
 		if !cond.Allows(c.LookupWrite(c.Ref(i)).Exists()) {
 			c.Out.Int(0)
 			return
@@ -113,17 +114,17 @@ func stringMsetex(c *Ctx) {
 		r := c.Ref(i)
 		it, at := c.LookupWrite(r), m.at
 		if !it.Exists() {
-			NotifyNew(c, r)
+			command.NotifyNew(c, r)
 		} else if m.options.keepTTL {
 			at = it.ExpireAt()
 		}
 		c.SetString(r, it, c.Args[i+1], at)
 		if m.at != 0 { // Redis emits these two in the opposite order of SET
-			Notify(c, store.EventGeneric, "expire", r)
+			command.Notify(c, store.EventGeneric, "expire", r)
 		}
-		Notify(c, store.EventString, "set", r)
+		command.Notify(c, store.EventString, "set", r)
 	}
 	c.Out.Int(1)
 }
 
-var keepttlName = []byte("KEEPTTL")
+var keepttlName, pxatName = []byte("KEEPTTL"), []byte("PXAT")

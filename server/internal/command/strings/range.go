@@ -1,14 +1,15 @@
-package command
+package strings
 
 import (
 	"github.com/ringcache/ringcache/internal/longcopy"
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-func stringStrlen(c *Ctx) {
+func strlen(c *command.Ctx) {
 	switch it := c.LookupRead(c.Ref(1)); {
-	case RejectWrongType(c, it, store.TypeString):
+	case command.RejectWrongType(c, it, store.TypeString):
 	case it.Exists():
 		c.Out.Int(int64(it.Len()))
 	default:
@@ -16,15 +17,15 @@ func stringStrlen(c *Ctx) {
 	}
 }
 
-func stringAppend(c *Ctx) {
+func appendString(c *command.Ctx) {
 	r := c.Ref(1)
 	it := c.LookupWrite(r)
-	if RejectWrongType(c, it, store.TypeString) {
+	if command.RejectWrongType(c, it, store.TypeString) {
 		return
 	}
 	if !it.Exists() {
 		c.SetString(r, it, c.Args[2], 0)
-		NotifyWrite(c, store.EventString, "append", r, it)
+		command.NotifyWrite(c, store.EventString, "append", r, it)
 		c.Out.Int(int64(len(c.Args[2])))
 		return
 	}
@@ -32,10 +33,10 @@ func stringAppend(c *Ctx) {
 	if !stringFits(c, int64(size), int64(len(c.Args[2]))) {
 		return
 	}
-	Notify(c, store.EventString, "append", r)
-	SaveRangeForUndo(c, it, size, size)
-	if size == 0 && len(c.Args[2]) >= LongArgument { // SetAs can adopt a store.StagedValue without copying
-		MarkChanged(c)
+	command.Notify(c, store.EventString, "append", r)
+	command.SaveRangeForUndo(c, it, size, size)
+	if size == 0 && len(c.Args[2]) >= command.LongArgument { // SetAs can adopt a store.StagedValue without copying
+		command.MarkChanged(c)
 		c.KS.SetAs(r, it, c.Args[2], store.EncRaw, it.ExpireAt(), c.Now)
 		c.Out.Int(int64(len(c.Args[2])))
 		return
@@ -45,18 +46,18 @@ func stringAppend(c *Ctx) {
 	c.Out.Int(int64(len(value)))
 }
 
-// stringGetrange implements GETRANGE and SUBSTR.
-func stringGetrange(c *Ctx) {
-	start, ok := IntArg(c, 2)
+// getrange implements GETRANGE and SUBSTR.
+func getrange(c *command.Ctx) {
+	start, ok := command.IntArg(c, 2)
 	if !ok {
 		return
 	}
-	end, ok := IntArg(c, 3)
+	end, ok := command.IntArg(c, 3)
 	if !ok {
 		return
 	}
 	it := c.LookupRead(c.Ref(1))
-	if RejectWrongType(c, it, store.TypeString) {
+	if command.RejectWrongType(c, it, store.TypeString) {
 		return
 	}
 	if !it.Exists() || start < 0 && end < 0 && start > end {
@@ -65,7 +66,7 @@ func stringGetrange(c *Ctx) {
 	}
 	value := it.Value()
 	size := int64(len(value))
-	start, end = FromStart(start, size), min(FromStart(end, size), size-1)
+	start, end = command.FromStart(start, size), min(command.FromStart(end, size), size-1)
 	if start > end {
 		c.Out.Bulk(nil)
 		return
@@ -73,8 +74,8 @@ func stringGetrange(c *Ctx) {
 	c.Out.Bulk(value[start : end+1])
 }
 
-func stringSetrange(c *Ctx) {
-	offset, ok := IntArg(c, 2)
+func setrange(c *command.Ctx) {
+	offset, ok := command.IntArg(c, 2)
 	if !ok {
 		return
 	}
@@ -84,7 +85,7 @@ func stringSetrange(c *Ctx) {
 	}
 	r, part := c.Ref(1), c.Args[3]
 	it := c.LookupWrite(r)
-	if RejectWrongType(c, it, store.TypeString) {
+	if command.RejectWrongType(c, it, store.TypeString) {
 		return
 	}
 	size := 0
@@ -98,35 +99,35 @@ func stringSetrange(c *Ctx) {
 	if !stringFits(c, offset, int64(len(part))) {
 		return
 	}
-	NotifyWrite(c, store.EventString, "setrange", r, it)
+	command.NotifyWrite(c, store.EventString, "setrange", r, it)
 	if !it.Exists() {
 		it = c.SetAs(r, it, nil, store.EncRaw, 0)
 	}
-	SaveRangeForUndo(c, it, int(offset), int(offset)+len(part))
+	command.SaveRangeForUndo(c, it, int(offset), int(offset)+len(part))
 	_, value := c.Resize(r, it, max(size, int(offset)+len(part)))
 	copy(value[offset:], part)
 	c.Out.Int(int64(len(value)))
 }
 
-func appendGrowth(g GrowthCall) Growth {
+func appendGrowth(g command.GrowthCall) command.Growth {
 	it, more := g.Item(1), len(g.Args[2])
-	if !it.Exists() || it.Type() != store.TypeString || it.Len() == 0 || it.Len() > MaxString-more {
-		return Growth{} // the call is like a SET, or fails
+	if !it.Exists() || it.Type() != store.TypeString || it.Len() == 0 || it.Len() > command.MaxString-more {
+		return command.Growth{} // the call is like a SET, or fails
 	}
-	return StringGrowth(it, it.Len()+more, more)
+	return command.StringGrowth(it, it.Len()+more, more)
 }
 
-func setrangeGrowth(g GrowthCall) Growth {
+func setrangeGrowth(g command.GrowthCall) command.Growth {
 	offset, ok := store.ParseInt(g.Args[2])
-	if more := len(g.Args[3]); ok && more > 0 && offset >= 0 && offset <= MaxString {
+	if more := len(g.Args[3]); ok && more > 0 && offset >= 0 && offset <= command.MaxString {
 		return g.Extend(offset+int64(more), more)
 	}
-	return Growth{}
+	return command.Growth{}
 }
 
 // stringFits replies with an error and returns false if size+more exceeds MaxString.
-func stringFits(c *Ctx, size, more int64) bool {
-	if size > MaxString-more {
+func stringFits(c *command.Ctx, size, more int64) bool {
+	if size > command.MaxString-more {
 		c.Out.Error(resp.ErrStringTooLong)
 		return false
 	}

@@ -69,7 +69,7 @@ having = $(sort $(patsubst %/,./%,$(dir $(shell grep -rlE '$(1)' --include='$(2)
 
 # The tests of real processes, and those that run whole nodes in one process.
 PROCESSES := ./internal/test/clustertest
-SCENARIOS  = $(call having,internal/nodetest",*_test.go)
+SCENARIOS  = $(call having,internal/(nodetest|boottest)",*_test.go)
 
 # The runs of `go test`. The longest packages start first, and four run at a time, because tests of clusters often wait.
 # Real processes run after the others, which would starve their nodes.

@@ -26,7 +26,7 @@ const (
 // Any test may import the testHelpers, and they may import test libraries.
 var testHelpers = []string{
 	"internal/test/testenv", "internal/test/oracle", "internal/test/oracle/dataset", "internal/test/clustertest", "server/internal/nodetest", "server/servertest",
-	"internal/test/tlsnode", "internal/test/disknode", "internal/test/pipeload",
+	"internal/test/tlsnode", "internal/test/disknode", "internal/test/pipeload", "server/internal/boottest",
 }
 
 // commandTables complete the command table, so the tests of all packages that run commands may import them.

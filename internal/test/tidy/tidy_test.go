@@ -12,7 +12,6 @@ import (
 var maySleep = map[string]string{
 	"server/internal/command/acl/acl_test.go":              "advances the virtual time of synctest",
 	"server/internal/e2e/routing/link_on_demand_test.go":   "advances the virtual time of synctest",
-	"server/internal/e2e/persistence/cluster_test.go":      "advances the virtual time of synctest",
 	"server/internal/e2e/roundtrips/cluster_test.go":       "advances the virtual time of synctest",
 	"server/internal/storage/journal/helper_test.go":       "advances the virtual time of synctest",
 	"server/internal/e2e/routing/random_pipeline_test.go":  "random spans between the disturbances of a random test",

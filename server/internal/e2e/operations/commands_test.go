@@ -22,7 +22,7 @@ func TestSaveCommandsCoverAllNodes(t *testing.T) {
 	c.want("INFO persistence", "aof_enabled:0", "rdb_saves:0")
 	c.writeEverywhere()
 
-	open := nodes[2].disk.syncs.shut(t)
+	open := nodes[2].disk.Syncs.Shut(t)
 	c.want("CONFIG SET appendonly yes", "OK")
 	c.want("INFO persistence", "aof_enabled:1", "aof_rewrite_in_progress:1")
 	if s := nodes[1].status(); s.Settled(3) || s.Health.State != client.HealthDegraded {
@@ -44,7 +44,7 @@ func TestSaveCommandsCoverAllNodes(t *testing.T) {
 	dial(t, nodes[1].status().Nodes[0].ShardAddr).want("SAVE", "OK")
 	c.want("INFO persistence", "rdb_saves:7\r")
 
-	open = nodes[2].disk.syncs.shut(t)
+	open = nodes[2].disk.Syncs.Shut(t)
 	c.want("BGSAVE", "Background saving started")
 	c.want("BGSAVE SCHEDULE", "Background save already in progress")
 	c.want("BGREWRITEAOF", "rewriting scheduled")
@@ -60,7 +60,7 @@ func TestSaveCommandsCoverAllNodes(t *testing.T) {
 	}
 
 	c.want("SHUTDOWN SAVE", "EOF")
-	<-nodes[1].exited
+	must(t, nodes[1].Wait())
 	if nodes[1].log.Count("action=shutdown args=SAVE") != 1 {
 		t.Error("SHUTDOWN SAVE is not in the audit log")
 	}
@@ -72,7 +72,7 @@ func TestWaitAOFWaitsForSyncs(t *testing.T) {
 	c := dial(t, nodes[0].addr())
 	c.want("WAITAOF 1 2 0", "[1 2]")
 	for _, nd := range nodes {
-		open := nd.disk.syncs.shut(t)
+		open := nd.disk.Syncs.Shut(t)
 		c.writeEverywhere()
 		c.want("WAITAOF 1 0 30", "[0 ")
 		c.want("WAITAOF 0 1 0", "[0 1]")
@@ -101,7 +101,7 @@ func TestWaitAOFCountsPrimaryAndReplicaSeparately(t *testing.T) {
 	c.want("WAITAOF 1 1 0", "[1 1]")
 	var replies []string
 	for _, nd := range nodes {
-		open := nd.disk.syncs.shut(t)
+		open := nd.disk.Syncs.Shut(t)
 		c.want("SET k v", "OK")
 		waitFor(t, "the other disk", func() bool {
 			reply := c.do("WAITAOF 1 1 100")

@@ -17,7 +17,7 @@ func TestFailedJournalIsShown(t *testing.T) {
 	parallel(t)
 	nd := startCluster(t, 1, "appendonly", "yes")[0]
 	c := dial(t, nd.addr())
-	nd.disk.full.Store(true)
+	nd.disk.Full.Store(true)
 	c.want("SAVE", "could not save on "+nd.addr(), "no space left on device")
 	c.want("SHUTDOWN SAVE", "Errors trying to SHUTDOWN")
 	c.want("INFO persistence", "aof_last_write_status:err", "rdb_last_bgsave_status:err")
@@ -34,7 +34,7 @@ func TestFailedJournalIsShown(t *testing.T) {
 		t.Error("the cluster counts as settled")
 	}
 
-	nd.disk.full.Store(false)
+	nd.disk.Full.Store(false)
 	c.await("SAVE", "OK")
 	c.want("INFO persistence", "aof_last_write_status:ok", "rdb_last_bgsave_status:ok")
 	waitFor(t, "health", func() bool { return nd.status().Health.State == client.HealthHealthy })
@@ -57,7 +57,7 @@ func TestLoadingIsShown(t *testing.T) {
 	dial(t, nd.addr()).await("SET k v", "OK")
 	nd.kill()
 
-	open := nd.disk.reads.shut(t)
+	open := nd.disk.Reads.Shut(t)
 	c := restartAndWait(nd)
 	for _, line := range []string{"GET k", "MSET a 1 b 2", "DBSIZE", "BGSAVE"} {
 		c.want(line, "LOADING Redis is loading")

@@ -4,26 +4,20 @@
 package operations
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"net/http"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/internal/config"
-	"github.com/ringcache/ringcache/internal/process"
 	"github.com/ringcache/ringcache/internal/test/testenv"
-	"github.com/ringcache/ringcache/server/internal/node/boot"
+	"github.com/ringcache/ringcache/server/internal/boottest"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 	"github.com/ringcache/ringcache/server/internal/storage/journal"
 )
@@ -47,74 +41,15 @@ func parallel(t *testing.T) {
 	}
 }
 
-// gate stalls operations.
-type gate struct{ mu sync.RWMutex }
-
-func (g *gate) pass() {
-	g.mu.RLock()
-	defer g.mu.RUnlock()
-}
-
-// shut stalls operations until open is called, or the test ends.
-func (g *gate) shut(t *testing.T) (open func()) {
-	g.mu.Lock()
-	open = sync.OnceFunc(g.mu.Unlock)
-	context.AfterFunc(t.Context(), open)
-	return open
-}
-
-// disk is a journal's directory, whose segments can stall or be full.
-type disk struct {
-	journal.Dir
-	syncs, reads gate
-	full         atomic.Bool
-}
-
-func (d *disk) Open(name string) (journal.File, error) {
-	f, err := d.Dir.Open(name)
-	if err != nil || !strings.HasSuffix(name, ".segment") {
-		return f, err
-	}
-	return file{f, d}, nil
-}
-
-func (d *disk) Create(name string) (journal.File, error) {
-	f, err := d.Dir.Create(name)
-	return file{f, d}, err
-}
-
-type file struct {
-	journal.File
-	disk *disk
-}
-
-func (f file) Sync() error {
-	f.disk.syncs.pass()
-	return f.File.Sync()
-}
-
-func (f file) ReadAt(p []byte, at int64) (int, error) {
-	f.disk.reads.pass()
-	return f.File.ReadAt(p, at)
-}
-
-func (f file) Write(p []byte) (int, error) {
-	if f.disk.full.Load() {
-		return 0, errors.New("no space left on device")
-	}
-	return f.File.Write(p)
-}
-
 // node is a node that can be started again.
 type node struct {
-	t       *testing.T
-	cfg     config.Config
-	disk    *disk
-	boot    gate // stalls the node after it has begun to join, and before it opens its ports
-	log     nodetest.LogBuffer
-	serving chan struct{}
-	exited  chan struct{}
-	kill    func() // stops the node without a handoff
+	*boottest.Process // the latest one
+
+	t    *testing.T
+	cfg  config.Config
+	disk *boottest.StallingDisk
+	boot boottest.Gate // stalls the node after it has begun to join, and before it opens its ports
+	log  nodetest.LogBuffer
 }
 
 // startCluster returns n nodes once they have settled. settings are pairs of name and value.
@@ -141,7 +76,7 @@ func newNode(t *testing.T, others []*node, settings ...string) *node {
 	}
 	cfg, err := config.FromValues(values)
 	must(t, err)
-	return &node{t: t, cfg: cfg, disk: &disk{Dir: journal.Dir(filepath.Join(dir, "journal"))}}
+	return &node{t: t, cfg: cfg, disk: &boottest.StallingDisk{Dir: journal.Dir(filepath.Join(dir, "journal"))}}
 }
 
 // waitFor is [nodetest.WaitFor] with backoff. A status scans all slots, so constant polling would starve the nodes.
@@ -162,29 +97,24 @@ func awaitSettled(nodes []*node) {
 }
 
 func (n *node) start() {
-	ctx, cancel := context.WithCancel(context.Background())
-	serving, exited := make(chan struct{}), make(chan struct{})
-	n.serving, n.exited, n.kill = serving, exited, func() { cancel(); <-exited }
-	n.t.Cleanup(n.kill)
-	nothing := func(*slog.Logger) func() { return func() {} }
-	go func() {
-		defer close(exited)
-		if err := boot.Run(ctx, ctx, boot.Options{
-			Options: process.Options{
-				Config: n.cfg, Version: "test", Loops: 1, LogLevel: new(slog.LevelVar), FlushLog: func() {}, OnBusOpen: nothing,
-				OnStarted: func(*slog.Logger) { n.boot.pass() }, OnServing: nothing, OnKeyspace: func(process.KeyspaceSize) func() { return func() {} },
-			},
-			Log: slog.NewTextHandler(&n.log, nil), JournalFS: n.disk, Serving: func(boot.Addrs) { close(serving) }, Ready: func() {},
-		}); err != nil {
+	p := boottest.StartProcess(boottest.ProcessOptions{Config: n.cfg, Log: &n.log, Journal: n.disk, OnStarted: n.boot.Pass})
+	n.Process = p
+	n.t.Cleanup(func() {
+		p.Abort()
+		if err := p.Wait(); err != nil {
 			n.t.Error(err)
 		}
-	}()
+	})
+}
+
+// kill stops the node without a handoff.
+func (n *node) kill() {
+	n.Abort()
+	must(n.t, n.Wait())
 }
 
 func (n *node) awaitServing() {
-	select {
-	case <-n.serving:
-	case <-n.exited:
+	if !n.AwaitServing() {
 		n.t.Fatal("the node has exited")
 	}
 }

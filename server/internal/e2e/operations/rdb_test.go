@@ -29,7 +29,7 @@ func (n *node) read(pattern string) (text string) {
 // restart stops the node with a command, and starts it with settings in place of its former ones.
 func (n *node) restart(shutdown string, settings map[string]string) conn {
 	dial(n.t, n.addr()).want(shutdown, "EOF")
-	<-n.exited
+	must(n.t, n.Wait())
 	_, settings["port"], _ = net.SplitHostPort(n.addr())
 	settings["dir"], settings["node-timeout"] = n.cfg.Dir, n.cfg.NodeTimeout.String()
 	cfg, err := config.FromValues(settings)
@@ -83,7 +83,7 @@ func TestAppendOnlyNoBesideSaveRules(t *testing.T) {
 
 	c.want("SET only-saved v", "OK")
 	dial(t, nd.addr()).want("SHUTDOWN", "EOF")
-	<-nd.exited
+	must(t, nd.Wait())
 	nd.cfg.DBFilename = "other.rdb"
 	nd.start()
 	nd.awaitServing()

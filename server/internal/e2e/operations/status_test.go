@@ -13,7 +13,7 @@ func TestProbeAwaitsClientPorts(t *testing.T) {
 	parallel(t)
 	nodes := startCluster(t, 1)
 	late := newNode(t, nodes)
-	proceed := late.boot.shut(t)
+	proceed := late.boot.Shut(t)
 	late.start()
 	waitFor(t, "a settled cluster", func() bool { return nodes[0].status().Settled(2) })
 	c := dial(t, nodes[0].addr())

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/server/internal/boottest"
 	"github.com/ringcache/ringcache/server/internal/storage/journal"
 	"github.com/ringcache/ringcache/server/replay"
 )
@@ -35,26 +36,26 @@ func exported(t *testing.T, journals ...map[string][]byte) (values [][]byte) {
 // journal is kept.
 func TestVirtualBypassedJournalIsSetAside(t *testing.T) {
 	checkOnly(t)
-	run(t, 3, settings{"appendfsync": "always", "lost-slots-after": lostAfter.String()}, func(c *cluster) {
-		old, late := c.nodes[0], c.nodes[2]
-		key := c.keyOn("key", old, late)
-		old.want("+OK|", "SET "+key+" old")
-		image := old.disk.Files()
-		old.want("+OK|", "SET "+key+" new")
-		cutPower(c.nodes...)
-		old.disk.SetFiles(image)
-		start(c.others(late)...)
-		old.awaitReply(bulk("old"), "GET "+key)
-		late.start()
-		c.awaitHealthy()
-		if s := late.status(); !strings.Contains(s.Health.Reason, "writes may be lost") || s.RollbackEpoch == 0 {
-			c.t.Errorf("the status is %s", s.Raw)
+	boottest.Run(t, 3, boottest.Settings{"appendfsync": "always", "lost-slots-after": lostAfter.String()}, func(c *boottest.Cluster) {
+		old, late := c.Nodes[0], c.Nodes[2]
+		key := c.KeyOn("key", old, late)
+		old.Want("+OK|", "SET "+key+" old")
+		image := old.Disk.Files()
+		old.Want("+OK|", "SET "+key+" new")
+		boottest.CutPower(c.Nodes...)
+		old.Disk.SetFiles(image)
+		boottest.Start(c.Others(late)...)
+		old.AwaitReply(bulk("old"), "GET "+key)
+		late.Start()
+		c.AwaitHealthy()
+		if s := late.Status(); !strings.Contains(s.Health.Reason, "writes may be lost") || s.RollbackEpoch == 0 {
+			c.T.Errorf("the status is %s", s.Raw)
 		}
-		if old.disk.Aside(journal.Bypassed) != nil {
-			c.t.Error("a journal that was restored is set aside")
+		if old.Disk.Aside(journal.Bypassed) != nil {
+			c.T.Error("a journal that was restored is set aside")
 		}
-		if got := exported(c.t, late.disk.Aside(journal.Bypassed), image); len(got) != 1 || !bytes.HasSuffix(got[0], []byte("new")) {
-			c.t.Errorf("exported %q", got)
+		if got := exported(c.T, late.Disk.Aside(journal.Bypassed), image); len(got) != 1 || !bytes.HasSuffix(got[0], []byte("new")) {
+			c.T.Errorf("exported %q", got)
 		}
 	})
 }
@@ -62,22 +63,22 @@ func TestVirtualBypassedJournalIsSetAside(t *testing.T) {
 // The node with the newer copy is partitioned, and returns without a restart. Its journal is set aside once.
 func TestVirtualRunningJournalIsSetAside(t *testing.T) {
 	checkOnly(t)
-	run(t, 3, settings{"appendfsync": "always", "lost-slots-after": lostAfter.String()}, func(c *cluster) {
-		old, late := c.nodes[0], c.nodes[2]
-		key := c.keyOn("key", old, late)
-		old.want("+OK|", "SET "+key+" old")
-		image := old.disk.Files()
-		old.want("+OK|", "SET "+key+" new")
-		late.nic.down.Store(true)
-		cutPower(old)
-		old.disk.SetFiles(image)
-		old.start()
-		old.awaitReply(bulk("old"), "GET "+key)
-		late.nic.down.Store(false)
-		c.awaitHealthy()
-		c.restartAll()
-		if got := exported(c.t, late.disk.Aside(journal.Bypassed)); len(got) != 1 || !bytes.HasSuffix(got[0], []byte("new")) {
-			c.t.Errorf("exported %q", got)
+	boottest.Run(t, 3, boottest.Settings{"appendfsync": "always", "lost-slots-after": lostAfter.String()}, func(c *boottest.Cluster) {
+		old, late := c.Nodes[0], c.Nodes[2]
+		key := c.KeyOn("key", old, late)
+		old.Want("+OK|", "SET "+key+" old")
+		image := old.Disk.Files()
+		old.Want("+OK|", "SET "+key+" new")
+		late.Mute(true)
+		boottest.CutPower(old)
+		old.Disk.SetFiles(image)
+		old.Start()
+		old.AwaitReply(bulk("old"), "GET "+key)
+		late.Mute(false)
+		c.AwaitHealthy()
+		c.RestartAll()
+		if got := exported(c.T, late.Disk.Aside(journal.Bypassed)); len(got) != 1 || !bytes.HasSuffix(got[0], []byte("new")) {
+			c.T.Errorf("exported %q", got)
 		}
 	})
 }
@@ -85,39 +86,39 @@ func TestVirtualRunningJournalIsSetAside(t *testing.T) {
 // With --auto-remove-after, each long outage would otherwise leave another journal on the disk.
 func TestVirtualRemovedJournalIsSuperseded(t *testing.T) {
 	checkOnly(t)
-	run(t, 3, nil, func(c *cluster) {
-		first, removed := c.nodes[0], c.nodes[2]
-		id := strings.Split(removed.do("CLUSTER MYID"), "|")[1]
-		cutPower(removed)
-		first.awaitReply("+OK|", "CLUSTER FORGET "+id)
-		removed.start()
-		c.awaitHealthy()
-		if removed.disk.Aside(journal.Foreign) != nil {
-			c.t.Error("the journal is set aside, although other nodes have its slots")
+	boottest.Run(t, 3, nil, func(c *boottest.Cluster) {
+		first, removed := c.Nodes[0], c.Nodes[2]
+		id := strings.Split(removed.Do("CLUSTER MYID"), "|")[1]
+		boottest.CutPower(removed)
+		first.AwaitReply("+OK|", "CLUSTER FORGET "+id)
+		removed.Start()
+		c.AwaitHealthy()
+		if removed.Disk.Aside(journal.Foreign) != nil {
+			c.T.Error("the journal is set aside, although other nodes have its slots")
 		}
 	})
 }
 
 func TestVirtualRecoveryWithoutQuorumRecordsBypass(t *testing.T) {
 	checkOnly(t)
-	run(t, 3, settings{"appendfsync": "always"}, func(c *cluster) {
-		survivor, abandoned := c.nodes[0], c.nodes[1]
-		survivor.want("+OK|", "SET "+c.keyOn("key", abandoned, c.nodes[2])+" last")
-		cutPower(c.nodes...)
-		survivor.start()
-		c.await("a recovery", func() bool {
+	boottest.Run(t, 3, boottest.Settings{"appendfsync": "always"}, func(c *boottest.Cluster) {
+		survivor, abandoned := c.Nodes[0], c.Nodes[1]
+		survivor.Want("+OK|", "SET "+c.KeyOn("key", abandoned, c.Nodes[2])+" last")
+		boottest.CutPower(c.Nodes...)
+		survivor.Start()
+		c.Await("a recovery", func() bool {
 			var r client.Recovery
-			survivor.doJSON("CLUSTER RECOVER PLAN", &r)
-			return r.Plan != "" && survivor.do("CLUSTER RECOVER START " + r.Plan)[0] == '$'
+			survivor.DoJSON("CLUSTER RECOVER PLAN", &r)
+			return r.Plan != "" && survivor.Do("CLUSTER RECOVER START " + r.Plan)[0] == '$'
 		})
-		survivor.awaitReply(":0|", "DBSIZE")
-		start(c.nodes...)
-		c.awaitHealthy()
-		if s := survivor.status(); s.RollbackEpoch == 0 {
-			c.t.Errorf("no rollback is recorded, and the health is %+v", s.Health)
+		survivor.AwaitReply(":0|", "DBSIZE")
+		boottest.Start(c.Nodes...)
+		c.AwaitHealthy()
+		if s := survivor.Status(); s.RollbackEpoch == 0 {
+			c.T.Errorf("no rollback is recorded, and the health is %+v", s.Health)
 		}
-		if got := exported(c.t, abandoned.disk.Aside(journal.Foreign)); len(got) != 1 {
-			c.t.Errorf("exported %q", got)
+		if got := exported(c.T, abandoned.Disk.Aside(journal.Foreign)); len(got) != 1 {
+			c.T.Errorf("exported %q", got)
 		}
 	})
 }

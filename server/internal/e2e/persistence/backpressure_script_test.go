@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringcache/ringcache/server/internal/boottest"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
@@ -19,13 +20,13 @@ func TestVirtualScriptsAndTransactionsWaitForSlowDisk(t *testing.T) {
 		"EXEC on all slots": {"MULTI", "SET key " + value, "DBSIZE", "EXEC"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			run(t, 1, settings{"replica-buffer": "1mb", "hold": "200ms"}, func(c *cluster) {
-				n := c.nodes[0]
-				n.disk.SetWriteRate(slowDisk)
-				n.want(":20000|", append(slices.Repeat(lines, 100), "STRLEN key")...)
-				c.wantNoFailedJournal()
-				if stats := n.do("INFO errorstats"); strings.Contains(stats, "errorstat_") {
-					c.t.Error(stats)
+			boottest.Run(t, 1, boottest.Settings{"replica-buffer": "1mb", "hold": "200ms"}, func(c *boottest.Cluster) {
+				n := c.Nodes[0]
+				n.Disk.SetWriteRate(slowDisk)
+				n.Want(":20000|", append(slices.Repeat(lines, 100), "STRLEN key")...)
+				wantNoFailedJournal(c)
+				if stats := n.Do("INFO errorstats"); strings.Contains(stats, "errorstat_") {
+					c.T.Error(stats)
 				}
 			})
 		})

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ringcache/ringcache/server/internal/boottest"
 )
 
 // slowDisk is the write rate, in bytes per second, of a disk that works but is far slower than the network.
@@ -18,21 +20,21 @@ func bulkWrites(key string) (lines []string) {
 	return lines
 }
 
-func (c *cluster) wantNoFailedJournal() {
-	c.t.Helper()
-	if strings.Contains(c.log.String(), "the journal has failed") {
-		c.t.Error("a journal has failed")
+func wantNoFailedJournal(c *boottest.Cluster) {
+	c.T.Helper()
+	if c.Logged("the journal has failed") {
+		c.T.Error("a journal has failed")
 	}
 }
 
 // A client that does not wait for replies, such as redis-cli --pipe, writes faster than the disk.
 func TestVirtualPipelineWaitsForSlowDisk(t *testing.T) {
-	run(t, 1, settings{"replica-buffer": "1mb", "hold": "200ms"}, func(c *cluster) {
-		n := c.nodes[0]
-		n.disk.SetWriteRate(slowDisk)
+	boottest.Run(t, 1, boottest.Settings{"replica-buffer": "1mb", "hold": "200ms"}, func(c *boottest.Cluster) {
+		n := c.Nodes[0]
+		n.Disk.SetWriteRate(slowDisk)
 		lines := bulkWrites("key")
-		n.want(fmt.Sprintf(":%d|", len(lines)), append(lines, "DBSIZE")...)
-		c.wantNoFailedJournal()
+		n.Want(fmt.Sprintf(":%d|", len(lines)), append(lines, "DBSIZE")...)
+		wantNoFailedJournal(c)
 	})
 }
 
@@ -40,20 +42,20 @@ func TestVirtualReplicationWaitsForSlowDisk(t *testing.T) {
 	checkOnly(t)
 	for _, fullSync := range []bool{false, true} {
 		t.Run(fmt.Sprint("full sync ", fullSync), func(t *testing.T) {
-			run(t, 2, settings{"replica-buffer": "1mb"}, func(c *cluster) {
-				primary, replica := c.nodes[0], c.nodes[1]
-				key := c.keyOn("key", primary, replica)
+			boottest.Run(t, 2, boottest.Settings{"replica-buffer": "1mb"}, func(c *boottest.Cluster) {
+				primary, replica := c.Nodes[0], c.Nodes[1]
+				key := c.KeyOn("key", primary, replica)
 				if fullSync {
-					replica.shutDown()
+					replica.ShutDown()
 				}
-				replica.disk.SetWriteRate(slowDisk)
+				replica.Disk.SetWriteRate(slowDisk)
 				for _, line := range bulkWrites(key) {
-					primary.want("+OK|", line)
-					pause(time.Millisecond)
+					primary.Want("+OK|", line)
+					boottest.Pause(time.Millisecond)
 				}
-				start(replica)
-				c.awaitHealthy()
-				c.wantNoFailedJournal()
+				boottest.Start(replica)
+				c.AwaitHealthy()
+				wantNoFailedJournal(c)
 			})
 		})
 	}
@@ -61,26 +63,26 @@ func TestVirtualReplicationWaitsForSlowDisk(t *testing.T) {
 
 func TestVirtualReplicationWaitsDuringFirstSnapshot(t *testing.T) {
 	checkOnly(t)
-	run(t, 2, settings{"replica-buffer": "4mb", "appendonly": "no"}, func(c *cluster) {
-		primary, replica := c.nodes[0], c.nodes[1]
-		lines := bulkWrites(c.keyOn("key", primary, replica))
-		primary.want("+OK|", lines...)
-		replica.disk.SetWriteRate(slowDisk)
-		primary.want("+OK|", "CONFIG SET appendonly yes")
+	boottest.Run(t, 2, boottest.Settings{"replica-buffer": "4mb", "appendonly": "no"}, func(c *boottest.Cluster) {
+		primary, replica := c.Nodes[0], c.Nodes[1]
+		lines := bulkWrites(c.KeyOn("key", primary, replica))
+		primary.Want("+OK|", lines...)
+		replica.Disk.SetWriteRate(slowDisk)
+		primary.Want("+OK|", "CONFIG SET appendonly yes")
 		for _, line := range append(lines, lines...) {
-			primary.want("+OK|", line)
+			primary.Want("+OK|", line)
 		}
-		c.awaitHealthy()
-		c.wantNoFailedJournal()
+		c.AwaitHealthy()
+		wantNoFailedJournal(c)
 	})
 }
 
 func TestVirtualSnapshotWaitsForSlowDisk(t *testing.T) {
-	run(t, 1, settings{"replica-buffer": "1mb"}, func(c *cluster) {
-		n := c.nodes[0]
-		n.want("+OK|", bulkWrites("key")...)
-		n.disk.SetWriteRate(slowDisk)
-		n.want("+OK|", "SAVE")
-		c.wantNoFailedJournal()
+	boottest.Run(t, 1, boottest.Settings{"replica-buffer": "1mb"}, func(c *boottest.Cluster) {
+		n := c.Nodes[0]
+		n.Want("+OK|", bulkWrites("key")...)
+		n.Disk.SetWriteRate(slowDisk)
+		n.Want("+OK|", "SAVE")
+		wantNoFailedJournal(c)
 	})
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/internal/transfer/backup"
+	"github.com/ringcache/ringcache/server/internal/boottest"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
@@ -26,24 +27,24 @@ func (d distantDialer) DialContext(ctx context.Context, network, addr string) (n
 type distantConn struct{ net.Conn }
 
 func (c distantConn) Write(p []byte) (int, error) {
-	pause(20 * time.Millisecond)
+	boottest.Pause(20 * time.Millisecond)
 	return c.Conn.Write(p)
 }
 
 // A client writes more than a stream buffers, far faster than cachectl reads.
 func TestVirtualBackupUnderSaturatingWrites(t *testing.T) {
 	checkOnly(t)
-	run(t, 1, settings{"appendonly": "no"}, func(c *cluster) {
-		n, set := c.nodes[0], nodetest.Encode("SET", "key", strings.Repeat("v", 512<<10))
+	boottest.Run(t, 1, boottest.Settings{"appendonly": "no"}, func(c *boottest.Cluster) {
+		n, set := c.Nodes[0], nodetest.Encode("SET", "key", strings.Repeat("v", 512<<10))
 		hooks := &markHooks{c: c, after: func() {}, before: func() {
 			for range 80 {
-				n.want("+OK|", set)
+				n.Want("+OK|", set)
 			}
 		}}
-		job := &backup.Backup{Target: n.target(distantDialer{hooks}), SpoolDir: c.t.TempDir(), Warn: func(err error) { c.t.Error(err) }}
+		job := &backup.Backup{Target: openTarget(n, distantDialer{hooks}), SpoolDir: c.T.TempDir(), Warn: func(err error) { c.T.Error(err) }}
 		defer job.Close()
-		_, err := job.Capture(c.t.Context())
-		c.must(err)
-		n.want("+OK|", set)
+		_, err := job.Capture(c.T.Context())
+		c.Must(err)
+		n.Want("+OK|", set)
 	})
 }

@@ -11,51 +11,52 @@ import (
 
 	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/internal/transfer/backup"
+	"github.com/ringcache/ringcache/server/internal/boottest"
 )
 
 const backupKeys, backupValueBytes = 200, 50_000
 
 // withBackupData calls test with keys whose primary is the second node, and whose replica is the third.
-func withBackupData(t *testing.T, test func(c *cluster, key string)) {
+func withBackupData(t *testing.T, test func(c *boottest.Cluster, key string)) {
 	checkOnly(t)
-	run(t, 3, settings{"appendonly": "no", "dbfilename": "dump.rdb"}, func(c *cluster) {
-		key := c.keyOn("tag", c.nodes[1], c.nodes[2])
+	boottest.Run(t, 3, boottest.Settings{"appendonly": "no", "dbfilename": "dump.rdb"}, func(c *boottest.Cluster) {
+		key := c.KeyOn("tag", c.Nodes[1], c.Nodes[2])
 		for i := range backupKeys {
-			c.nodes[1].want("+OK|", fmt.Sprintf("SET {%s}%d %s", key, i, strings.Repeat("v", backupValueBytes)))
+			c.Nodes[1].Want("+OK|", fmt.Sprintf("SET {%s}%d %s", key, i, strings.Repeat("v", backupValueBytes)))
 		}
 		test(c, key)
 	})
 }
 
-// capture takes a backup of withBackupData's keys, and checks how many attempts and copies of the data that takes.
-func (c *cluster) capture(d client.Dialer, attempts int, copies int64) {
-	c.t.Helper()
-	job := &backup.Backup{Target: c.nodes[0].target(d), SpoolDir: c.t.TempDir(), Warn: func(err error) { c.t.Log(err) }}
+// captureBackup backs up withBackupData's keys, and checks how many attempts and copies of the data that takes.
+func captureBackup(c *boottest.Cluster, d client.Dialer, attempts int, copies int64) {
+	c.T.Helper()
+	job := &backup.Backup{Target: openTarget(c.Nodes[0], d), SpoolDir: c.T.TempDir(), Warn: func(err error) { c.T.Log(err) }}
 	defer job.Close()
-	r, err := job.Capture(c.t.Context())
-	c.must(err)
+	r, err := job.Capture(c.T.Context())
+	c.Must(err)
 	if got := job.Progress().Received / (backupKeys * backupValueBytes); r.Keys != backupKeys || r.Attempts != attempts || got != copies {
-		c.t.Errorf("%d keys, from %d copies in %d attempts", r.Keys, got, r.Attempts)
+		c.T.Errorf("%d keys, from %d copies in %d attempts", r.Keys, got, r.Attempts)
 	}
 }
 
 func TestVirtualSaveSendsEachSlotOnceAsBytes(t *testing.T) {
-	withBackupData(t, func(c *cluster, _ string) {
+	withBackupData(t, func(c *boottest.Cluster, _ string) {
 		const data = backupKeys * backupValueBytes
-		before := c.sent.Load()
-		c.nodes[0].want("+OK|", "SAVE")
-		if sent := c.sent.Load() - before; sent < data || sent > data*5/4 { // base64 would take 4/3
-			c.t.Errorf("the nodes have sent %d bytes for %d of data", sent, data)
+		before := c.Sent.Load()
+		c.Nodes[0].Want("+OK|", "SAVE")
+		if sent := c.Sent.Load() - before; sent < data || sent > data*5/4 { // base64 would take 4/3
+			c.T.Errorf("the nodes have sent %d bytes for %d of data", sent, data)
 		}
 	})
 }
 
 // The new primary's first stream lacks the slot.
 func TestVirtualBackupStartsAgainAfterHandoff(t *testing.T) {
-	withBackupData(t, func(c *cluster, key string) {
-		c.capture(&markHooks{c: c, after: func() {}, before: sync.OnceFunc(func() {
-			c.nodes[1].wantNoError("CLUSTER HANDOVER " + c.nodes[1].ownStatus().ID)
-			c.await("the handoff", func() bool { return c.nodes[0].holders(key)[0] == c.nodes[2] })
+	withBackupData(t, func(c *boottest.Cluster, key string) {
+		captureBackup(c, &markHooks{c: c, after: func() {}, before: sync.OnceFunc(func() {
+			c.Nodes[1].WantNoError("CLUSTER HANDOVER " + c.Nodes[1].OwnStatus().ID)
+			c.Await("the handoff", func() bool { return c.Nodes[0].Holders(key)[0] == c.Nodes[2] })
 		})}, 2, 3)
 	})
 }
@@ -81,5 +82,5 @@ func (c olderConn) Write(p []byte) (int, error) {
 }
 
 func TestVirtualBackupThroughOlderNode(t *testing.T) {
-	withBackupData(t, func(c *cluster, _ string) { c.capture(olderNode{c}, 1, 2) })
+	withBackupData(t, func(c *boottest.Cluster, _ string) { captureBackup(c, olderNode{c}, 1, 2) })
 }

@@ -4,11 +4,13 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ringcache/ringcache/server/internal/boottest"
 )
 
-func (n *node) diskBytes() (bytes int64) {
-	for _, name := range n.segments() {
-		if f, err := n.disk.Mount().Open(name); err == nil { // a compaction may have deleted it
+func diskBytes(n *boottest.Node) (bytes int64) {
+	for _, name := range n.Segments() {
+		if f, err := n.Disk.Mount().Open(name); err == nil { // a compaction may have deleted it
 			size, _ := f.Size()
 			bytes += size
 		}
@@ -18,36 +20,36 @@ func (n *node) diskBytes() (bytes int64) {
 
 func TestVirtualJournalSizeUnderOverwrites(t *testing.T) {
 	checkOnly(t)
-	run(t, 1, settings{"auto-aof-rewrite-min-size": "1mb"}, func(c *cluster) {
-		n, lines := c.nodes[0], bulkWrites("key")
-		n.disk.SetSyncTime(10 * time.Millisecond) // so that samples see the old segments beside a whole snapshot
+	boottest.Run(t, 1, boottest.Settings{"auto-aof-rewrite-min-size": "1mb"}, func(c *boottest.Cluster) {
+		n, lines := c.Nodes[0], bulkWrites("key")
+		n.Disk.SetSyncTime(10 * time.Millisecond) // so that samples see the old segments beside a whole snapshot
 		data, peak := int64(len(strings.Join(lines, ""))), int64(0)
 		for i := range 5 * len(lines) {
-			n.want("+OK|", lines[i%len(lines)])
-			pause(time.Millisecond)
-			peak = max(peak, n.diskBytes())
+			n.Want("+OK|", lines[i%len(lines)])
+			boottest.Pause(time.Millisecond)
+			peak = max(peak, diskBytes(n))
 		}
-		if c.t.Logf("%d bytes of data, at most %d on disk", data, peak); peak >= 3*data {
-			c.t.Error("the journal has reached three times the data")
+		if c.T.Logf("%d bytes of data, at most %d on disk", data, peak); peak >= 3*data {
+			c.T.Error("the journal has reached three times the data")
 		}
 	})
 }
 
 // Keys that were evicted, flushed or swapped away stay so after a restart.
 func TestVirtualRemovedKeysDoNotReturn(t *testing.T) {
-	run(t, 1, settings{"appendfsync": "always"}, func(c *cluster) {
-		n := c.nodes[0]
-		n.want("+OK|", "SELECT 2", "SET flushed v", "FLUSHALL")
-		n.want("+OK|", bulkWrites("key")...)
-		all := n.do("DBSIZE")
-		n.want("+OK|", "CONFIG SET maxmemory 3mb maxmemory-policy allkeys-lru")
-		c.await("evictions", func() bool { return n.do("DBSIZE") != all })
-		n.want("+OK|", "CONFIG SET maxmemory 0 maxmemory-policy noeviction")
-		pause(time.Second)
-		left := n.do("SWAPDB 0 1", "SELECT 1", "DBSIZE")
-		c.restartAll()
-		n.want(":0|", "DBSIZE")
-		n.want(left, "SELECT 1", "DBSIZE")
-		n.want(":0|", "SELECT 2", "DBSIZE")
+	boottest.Run(t, 1, boottest.Settings{"appendfsync": "always"}, func(c *boottest.Cluster) {
+		n := c.Nodes[0]
+		n.Want("+OK|", "SELECT 2", "SET flushed v", "FLUSHALL")
+		n.Want("+OK|", bulkWrites("key")...)
+		all := n.Do("DBSIZE")
+		n.Want("+OK|", "CONFIG SET maxmemory 3mb maxmemory-policy allkeys-lru")
+		c.Await("evictions", func() bool { return n.Do("DBSIZE") != all })
+		n.Want("+OK|", "CONFIG SET maxmemory 0 maxmemory-policy noeviction")
+		boottest.Pause(time.Second)
+		left := n.Do("SWAPDB 0 1", "SELECT 1", "DBSIZE")
+		c.RestartAll()
+		n.Want(":0|", "DBSIZE")
+		n.Want(left, "SELECT 1", "DBSIZE")
+		n.Want(":0|", "SELECT 2", "DBSIZE")
 	})
 }

@@ -1,5 +1,5 @@
-// Package persistence tests whole nodes, with the real control plane, on disks and links that fail, and through power
-// cuts. The nodes run in virtual time. The package must contain only tests.
+// Package persistence tests whole nodes, with the real control plane, on disks that fail, and through power cuts. The
+// nodes run in virtual time, through package boottest. The package must contain only tests.
 package persistence
 
 import (

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/test/testenv"
+	"github.com/ringcache/ringcache/server/internal/boottest"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
@@ -31,7 +32,7 @@ type write struct {
 
 // bank is a workload on accounts of its own, which are in different slots.
 type bank struct {
-	c       *cluster
+	c       *boottest.Cluster
 	name    string
 	busy    atomic.Bool // clients write without pauses
 	stopped atomic.Bool
@@ -43,10 +44,10 @@ func (b *bank) key(account int, what string) string {
 	return fmt.Sprintf("{%s:%d}%s", b.name, account, what)
 }
 
-func startBank(c *cluster, name string) *bank {
+func startBank(c *boottest.Cluster, name string) *bank {
 	b := &bank{c: c, name: name}
 	for i := range clients {
-		rng := rand.New(rand.NewPCG(c.rng.Uint64(), 0))
+		rng := rand.New(rand.NewPCG(c.Rand.Uint64(), 0))
 		b.running.Go(func() { b.runClient(i, rng) })
 	}
 	return b
@@ -54,9 +55,9 @@ func startBank(c *cluster, name string) *bank {
 
 // runClient makes transfers if i is even. Other clients make only plain writes, which force no sync under everysec.
 func (b *bank) runClient(i int, rng *rand.Rand) {
-	for !b.stopped.Load() && !b.c.t.Failed() {
-		cl, err := b.c.nodes[rng.IntN(len(b.c.nodes))].dial()
-		for ; err == nil && !b.stopped.Load() && !b.c.t.Failed(); b.rest(rng) {
+	for !b.stopped.Load() && !b.c.T.Failed() {
+		cl, err := b.c.Nodes[rng.IntN(len(b.c.Nodes))].Dial()
+		for ; err == nil && !b.stopped.Load() && !b.c.T.Failed(); b.rest(rng) {
 			w := write{id: fmt.Sprint(i, "-", len(b.writes[i])), accounts: rng.Perm(accounts)[:2-i%2], amount: 1 + rng.IntN(99)}
 			err = b.send(cl, &w)
 			b.writes[i] = append(b.writes[i], w)
@@ -64,22 +65,22 @@ func (b *bank) runClient(i int, rng *rand.Rand) {
 		if cl != nil {
 			cl.Conn.Close()
 		}
-		pause(100 * time.Millisecond)
+		boottest.Pause(100 * time.Millisecond)
 	}
 }
 
 // rest keeps the load light, because each write costs CPU time, and a pause costs none.
 func (b *bank) rest(rng *rand.Rand) {
-	pause(time.Duration(rng.Int64N(int64(time.Millisecond))))
+	boottest.Pause(time.Duration(rng.Int64N(int64(time.Millisecond))))
 	for i := rng.IntN(20); i > 0 && !b.busy.Load() && !b.stopped.Load(); i-- {
-		pause(20 * time.Millisecond)
+		boottest.Pause(20 * time.Millisecond)
 	}
 }
 
 // burst has the clients write without pauses for a while, so that a fault after it meets writes in every phase.
 func (b *bank) burst() {
 	b.busy.Store(true)
-	pause(30*time.Millisecond + time.Duration(b.c.rng.Int64N(int64(100*time.Millisecond))))
+	boottest.Pause(30*time.Millisecond + time.Duration(b.c.Rand.Int64N(int64(100*time.Millisecond))))
 	b.busy.Store(false)
 }
 
@@ -100,7 +101,7 @@ func (b *bank) send(cl *nodetest.Client, w *write) error {
 		lines = []string{"SET " + b.key(w.accounts[0], "garbage") + " " + garbage, lines[0]}
 	}
 	w.sent = time.Now()
-	reply, err := exchange(cl, lines...)
+	reply, err := boottest.Exchange(cl, lines...)
 	if err != nil {
 		return err
 	}
@@ -119,13 +120,13 @@ func (b *bank) stop() {
 // check verifies that no write is partly applied or applied twice. An acknowledged one may be missing only if mayLose
 // says so. It returns the number of acknowledged writes.
 func (b *bank) check(mayLose func(*write) bool) (acked int) {
-	t, n := b.c.t, b.c.nodes[0]
+	t, n := b.c.T, b.c.Nodes[0]
 	t.Helper()
 	var histories [accounts]map[string]int
 	var balances [accounts]int
 	for a := range accounts {
 		histories[a] = map[string]int{}
-		history, balance := n.do("LRANGE "+b.key(a, "history")+" 0 -1"), n.do("GET "+b.key(a, "balance"))
+		history, balance := n.Do("LRANGE "+b.key(a, "history")+" 0 -1"), n.Do("GET "+b.key(a, "balance"))
 		if history[0] != '*' || balance[0] != '$' {
 			t.Fatalf("%s: account %d has the history %q and the balance %q", b.name, a, history, balance)
 		}
@@ -156,7 +157,7 @@ func (b *bank) check(mayLose func(*write) bool) (acked int) {
 
 func (b *bank) remove() {
 	for a := range accounts {
-		b.c.nodes[0].do("DEL " + b.key(a, "history") + " " + b.key(a, "balance") + " " + b.key(a, "garbage"))
+		b.c.Nodes[0].Do("DEL " + b.key(a, "history") + " " + b.key(a, "balance") + " " + b.key(a, "garbage"))
 	}
 }
 
@@ -185,17 +186,17 @@ func TestVirtualPowerCuts(t *testing.T) {
 			} else if i >= 2 {
 				testenv.CheckOnly(t, "it takes a second or more")
 			}
-			set := settings{"replicas": strconv.Itoa(shape.replicas), "appendfsync": shape.fsync, "auto-aof-rewrite-min-size": "1"}
+			set := boottest.Settings{"replicas": strconv.Itoa(shape.replicas), "appendfsync": shape.fsync, "auto-aof-rewrite-min-size": "1"}
 			for range testenv.Iterations(5, 1) { // a young cluster has few dedup records, so its snapshots are cheaper
 				t.Run("cluster", func(t *testing.T) {
-					run(t, shape.nodes, set, func(c *cluster) { powerCuts(c, testenv.Iterations(20, 2), shape.fsync) })
+					boottest.Run(t, shape.nodes, set, func(c *boottest.Cluster) { powerCuts(c, testenv.Iterations(20, 2), shape.fsync) })
 				})
 			}
 		})
 	}
 }
 
-func powerCuts(c *cluster, count int, fsync string) {
+func powerCuts(c *boottest.Cluster, count int, fsync string) {
 	var cuts []time.Time
 	mayLose := func(w *write) bool {
 		// A transfer within one node may be an ordinary write. Another test shows that the rest are never lost.
@@ -208,33 +209,33 @@ func powerCuts(c *cluster, count int, fsync string) {
 	for len(cuts) < count {
 		b := startBank(c, fmt.Sprint("cut", len(cuts)))
 		defer b.stop()
-		if pause(c.upTo(300 * time.Millisecond)); fsync == "everysec" && c.rng.IntN(2) == 0 {
-			pause(lossWindow)
+		if boottest.Pause(c.UpTo(300 * time.Millisecond)); fsync == "everysec" && c.Rand.IntN(2) == 0 {
+			boottest.Pause(lossWindow)
 		}
 		b.burst()
-		for again := true; again; again = len(cuts) < count && c.rng.IntN(4) == 0 { // power may fail during the restart
-			victims := slices.Clone(c.nodes)
-			c.rng.Shuffle(len(victims), func(i, j int) { victims[i], victims[j] = victims[j], victims[i] })
+		for again := true; again; again = len(cuts) < count && c.Rand.IntN(4) == 0 { // power may fail in the restart
+			victims := slices.Clone(c.Nodes)
+			c.Rand.Shuffle(len(victims), func(i, j int) { victims[i], victims[j] = victims[j], victims[i] })
 			if len(cuts)%2 == 1 {
-				victims = victims[:1+c.rng.IntN(len(victims))]
+				victims = victims[:1+c.Rand.IntN(len(victims))]
 			}
 			cuts = append(cuts, time.Now())
-			cutPower(victims...)
+			boottest.CutPower(victims...)
 			for _, n := range victims {
-				pause(c.upTo([]time.Duration{time.Millisecond, 300 * time.Millisecond, 2 * time.Second}[c.rng.IntN(3)]))
-				n.start()
+				boottest.Pause(c.UpTo([]time.Duration{time.Millisecond, 300 * time.Millisecond, 2 * time.Second}[c.Rand.IntN(3)]))
+				n.Start()
 			}
-			pause(c.upTo(2 * time.Second))
+			boottest.Pause(c.UpTo(2 * time.Second))
 		}
 		b.stop()
-		c.awaitHealthy()
+		c.AwaitHealthy()
 		if acked += b.check(mayLose); previous != nil {
 			previous.check(mayLose)
 			previous.remove()
 		}
 		previous = b
 	}
-	if c.t.Logf("%d power cuts, %d acknowledged writes; the first node has %q", len(cuts), acked, c.nodes[0].segments()); acked == 0 {
-		c.t.Error("no write was acknowledged")
+	if c.T.Logf("%d power cuts, %d acknowledged writes; the first node has %q", len(cuts), acked, c.Nodes[0].Segments()); acked == 0 {
+		c.T.Error("no write was acknowledged")
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/test/testenv"
+	"github.com/ringcache/ringcache/server/internal/boottest"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
@@ -27,11 +28,11 @@ func bankTransfer(from, to string) []string {
 func bulk(value string) string { return fmt.Sprintf("$%d|%s|", len(value), value) }
 
 // wantOnly reads a key for longer than lostAfter. It may be unavailable, but must have no other value.
-func (n *node) wantOnly(key, value string) {
-	n.c.t.Helper()
-	for end := time.Now().Add(3 * lostAfter); time.Now().Before(end); pause(200 * time.Millisecond) {
-		if got := n.do("GET " + key); got[0] != '-' && got != bulk(value) {
-			n.c.t.Fatalf("%s is %q, not %s", key, got, value)
+func wantOnly(n *boottest.Node, key, value string) {
+	n.Cluster.T.Helper()
+	for end := time.Now().Add(3 * lostAfter); time.Now().Before(end); boottest.Pause(200 * time.Millisecond) {
+		if got := n.Do("GET " + key); got[0] != '-' && got != bulk(value) {
+			n.Cluster.T.Fatalf("%s is %q, not %s", key, got, value)
 		}
 	}
 }
@@ -39,30 +40,30 @@ func (n *node) wantOnly(key, value string) {
 // An acknowledged transfer is whole, even under everysec, if two nodes lose power and the third keeps later writes.
 func TestVirtualTransferSurvivesTwoOfThree(t *testing.T) {
 	checkOnly(t)
-	run(t, 3, settings{"replicas": "0"}, func(c *cluster) {
-		third := c.nodes[2]
-		from, to := c.keyOn("from", c.nodes[0]), c.keyOn("to", third)
-		third.want("*2|:-1|:1|", bankTransfer(from, to)...)
-		third.want(":2|", "INCR "+to)
-		cutPower(c.others(third)...)
-		start(c.nodes...)
-		c.awaitHealthy()
-		third.want("*2|$2|-1|$1|2|", "MGET "+from+" "+to)
+	boottest.Run(t, 3, boottest.Settings{"replicas": "0"}, func(c *boottest.Cluster) {
+		third := c.Nodes[2]
+		from, to := c.KeyOn("from", c.Nodes[0]), c.KeyOn("to", third)
+		third.Want("*2|:-1|:1|", bankTransfer(from, to)...)
+		third.Want(":2|", "INCR "+to)
+		boottest.CutPower(c.Others(third)...)
+		boottest.Start(c.Nodes...)
+		c.AwaitHealthy()
+		third.Want("*2|$2|-1|$1|2|", "MGET "+from+" "+to)
 	})
 }
 
 // A slot keeps an outcome as long as another has only the prepare record on disk.
 func TestVirtualOutcomeOutlivesPrepareRecord(t *testing.T) {
 	checkOnly(t)
-	run(t, 3, settings{"replicas": "0", "appendfsync": "always"}, func(c *cluster) {
-		from, to := c.keyOn("from", c.nodes[0]), c.keyOn("to", c.nodes[1])
+	boottest.Run(t, 3, boottest.Settings{"replicas": "0", "appendfsync": "always"}, func(c *boottest.Cluster) {
+		from, to := c.KeyOn("from", c.Nodes[0]), c.KeyOn("to", c.Nodes[1])
 		for i, key := range []string{from, to} { // the other slot's disk hangs
-			c.nodes[0].want(fmt.Sprintf("*2|:%d|:%d|", -1-i, 1+i), bankTransfer(from, to)...)
-			c.nodes[1-i].disk.Hang()
-			pause(5 * time.Second)
-			c.nodes[i].want(":1|", "INCR {"+key+"}sync")
-			c.restartAll()
-			c.nodes[2].want(fmt.Sprintf("*2|$2|%d|$1|%d|", -1-i, 1+i), "MGET "+from+" "+to)
+			c.Nodes[0].Want(fmt.Sprintf("*2|:%d|:%d|", -1-i, 1+i), bankTransfer(from, to)...)
+			c.Nodes[1-i].Disk.Hang()
+			boottest.Pause(5 * time.Second)
+			c.Nodes[i].Want(":1|", "INCR {"+key+"}sync")
+			c.RestartAll()
+			c.Nodes[2].Want(fmt.Sprintf("*2|$2|%d|$1|%d|", -1-i, 1+i), "MGET "+from+" "+to)
 		}
 	})
 }
@@ -70,60 +71,60 @@ func TestVirtualOutcomeOutlivesPrepareRecord(t *testing.T) {
 // A replica that has fallen out of sync starts first, and does not serve its old copy.
 func TestVirtualStaleReplicaStartsFirst(t *testing.T) {
 	checkOnly(t)
-	run(t, 3, settings{"appendfsync": "always", "lost-slots-after": lostAfter.String()}, func(c *cluster) {
-		primary, replica := c.nodes[0], c.nodes[1]
-		key := c.keyOn("key", primary, replica)
-		primary.want("+OK|", "SET "+key+" old")
-		cutPower(replica)
-		primary.awaitReply("+OK|", "SET "+key+" new")
-		cutPower(c.nodes...)
-		start(c.others(primary)...)
-		replica.wantOnly(key, "new")
-		start(primary)
-		c.awaitHealthy()
-		replica.want(bulk("new"), "GET "+key)
+	boottest.Run(t, 3, boottest.Settings{"appendfsync": "always", "lost-slots-after": lostAfter.String()}, func(c *boottest.Cluster) {
+		primary, replica := c.Nodes[0], c.Nodes[1]
+		key := c.KeyOn("key", primary, replica)
+		primary.Want("+OK|", "SET "+key+" old")
+		boottest.CutPower(replica)
+		primary.AwaitReply("+OK|", "SET "+key+" new")
+		boottest.CutPower(c.Nodes...)
+		boottest.Start(c.Others(primary)...)
+		wantOnly(replica, key, "new")
+		boottest.Start(primary)
+		c.AwaitHealthy()
+		replica.Want(bulk("new"), "GET "+key)
 	})
 }
 
 // A node with an old copy on disk gets the slot again, and power fails before that full sync is on its disk.
 func TestVirtualFullSyncIsNotYetDurable(t *testing.T) {
 	checkOnly(t)
-	run(t, 3, settings{"lost-slots-after": lostAfter.String()}, func(c *cluster) {
-		primary, replica := c.nodes[0], c.nodes[1]
-		key := c.keyOn("key", primary, replica)
-		primary.want("+OK|", "SET "+key+" old")
-		pause(lossWindow)
-		cutPower(replica)
-		primary.awaitReply("+OK|", "SET "+key+" new-value")
-		replica.disk.HangAt("new-value")
-		replica.start()
-		c.await("the full sync to reach the disk", replica.disk.Hangs)
-		pause(lossWindow)
-		cutPower(c.nodes...)
-		start(c.others(primary)...)
-		replica.wantOnly(key, "new-value")
-		start(primary)
-		c.awaitHealthy()
-		replica.want(bulk("new-value"), "GET "+key)
+	boottest.Run(t, 3, boottest.Settings{"lost-slots-after": lostAfter.String()}, func(c *boottest.Cluster) {
+		primary, replica := c.Nodes[0], c.Nodes[1]
+		key := c.KeyOn("key", primary, replica)
+		primary.Want("+OK|", "SET "+key+" old")
+		boottest.Pause(lossWindow)
+		boottest.CutPower(replica)
+		primary.AwaitReply("+OK|", "SET "+key+" new-value")
+		replica.Disk.HangAt("new-value")
+		replica.Start()
+		c.Await("the full sync to reach the disk", replica.Disk.Hangs)
+		boottest.Pause(lossWindow)
+		boottest.CutPower(c.Nodes...)
+		boottest.Start(c.Others(primary)...)
+		wantOnly(replica, key, "new-value")
+		boottest.Start(primary)
+		c.AwaitHealthy()
+		replica.Want(bulk("new-value"), "GET "+key)
 	})
 }
 
 // A slot is emptied and moves. Its former primary's disk has lost the deletion, and yet the key does not return.
 func TestVirtualEmptiedSlotMoves(t *testing.T) {
 	checkOnly(t)
-	run(t, 3, settings{"replicas": "0"}, func(c *cluster) {
-		former := c.nodes[2]
-		key := c.keyOn("key", former)
-		former.want("+OK|", "SET "+key+" old")
-		pause(lossWindow)
-		before := former.disk.Files()
-		former.want(":1|", "DEL "+key)
-		former.shutDown()
-		cutPower(c.nodes...)
-		former.disk.SetFiles(before)
+	boottest.Run(t, 3, boottest.Settings{"replicas": "0"}, func(c *boottest.Cluster) {
+		former := c.Nodes[2]
+		key := c.KeyOn("key", former)
+		former.Want("+OK|", "SET "+key+" old")
+		boottest.Pause(lossWindow)
+		before := former.Disk.Files()
+		former.Want(":1|", "DEL "+key)
+		former.ShutDown()
+		boottest.CutPower(c.Nodes...)
+		former.Disk.SetFiles(before)
 		for range 2 { // the second time, the slot may have moved back
-			c.restartAll()
-			former.want("$-1|", "GET "+key)
+			c.RestartAll()
+			former.Want("$-1|", "GET "+key)
 		}
 	})
 }
@@ -131,39 +132,39 @@ func TestVirtualEmptiedSlotMoves(t *testing.T) {
 // An emptied slot returns to a node whose journal still has its key. Power fails before that journal has the reset.
 func TestVirtualEmptiedSlotReturns(t *testing.T) {
 	checkOnly(t)
-	run(t, 3, settings{"replicas": "0"}, func(c *cluster) {
-		n, former := c.nodes[0], c.nodes[2]
+	boottest.Run(t, 3, boottest.Settings{"replicas": "0"}, func(c *boottest.Cluster) {
+		n, former := c.Nodes[0], c.Nodes[2]
 		var keys []string
 		for _, name := range "abcdefghijklmnopqrstuvwxyz" { // not every slot returns
-			keys = append(keys, c.keyOn(string(name), former))
-			former.want("+OK|", "SET "+keys[len(keys)-1]+" old")
+			keys = append(keys, c.KeyOn(string(name), former))
+			former.Want("+OK|", "SET "+keys[len(keys)-1]+" old")
 		}
 		hasSlot := func() bool {
-			return slices.ContainsFunc(keys, func(key string) bool { return n.holders(key)[0] == former })
+			return slices.ContainsFunc(keys, func(key string) bool { return n.Holders(key)[0] == former })
 		}
-		pause(lossWindow)
-		before := former.disk.Files()
-		former.want("+OK|", "FLUSHALL")
-		former.drain()
-		c.await("the slots to leave", func() bool { return former.ownStatus().PrimarySlots == 0 })
-		former.undrain()
-		c.await("a slot to return", hasSlot)
-		cutPower(c.nodes...)
-		former.disk.SetFiles(before)
-		c.restartAll()
-		n.want(":0|", "EXISTS "+strings.Join(keys, " "))
+		boottest.Pause(lossWindow)
+		before := former.Disk.Files()
+		former.Want("+OK|", "FLUSHALL")
+		drain(former)
+		c.Await("the slots to leave", func() bool { return former.OwnStatus().PrimarySlots == 0 })
+		undrain(former)
+		c.Await("a slot to return", hasSlot)
+		boottest.CutPower(c.Nodes...)
+		former.Disk.SetFiles(before)
+		c.RestartAll()
+		n.Want(":0|", "EXISTS "+strings.Join(keys, " "))
 	})
 }
 
 // Power fails while a replica compacts its journal under RENAME, SWAPDB and transactions. Only that journal is left.
 func TestVirtualPowerCutInReplicaSnapshot(t *testing.T) {
 	checkOnly(t)
-	run(t, 3, settings{"appendfsync": "always", "auto-aof-rewrite-min-size": "1"}, func(c *cluster) {
-		primary, replica := c.nodes[0], c.nodes[1]
-		tag := "{" + c.keyOn("key", primary, replica) + "}"
+	boottest.Run(t, 3, boottest.Settings{"appendfsync": "always", "auto-aof-rewrite-min-size": "1"}, func(c *boottest.Cluster) {
+		primary, replica := c.Nodes[0], c.Nodes[1]
+		tag := "{" + c.KeyOn("key", primary, replica) + "}"
 		// In each step, the key moves on to the next of these places.
 		places := []struct{ db, key string }{{"1", tag + "a"}, {"1", tag + "b"}, {"2", tag + "b"}, {"2", tag + "a"}}
-		primary.want("+OK|", "SELECT 1", "SET "+tag+"a v")
+		primary.Want("+OK|", "SELECT 1", "SET "+tag+"a v")
 		var steps atomic.Int64
 		b := startBank(c, "bank")
 		defer b.stop()
@@ -173,33 +174,33 @@ func TestVirtualPowerCutInReplicaSnapshot(t *testing.T) {
 				if i%2 == 0 {
 					line = "RENAME " + at.key + " " + places[(i+1)%4].key
 				}
-				if primary.do("SELECT "+at.db, line) != "+OK|" {
+				if primary.Do("SELECT "+at.db, line) != "+OK|" {
 					return
 				}
 				steps.Add(1)
 			}
 		})
 		b.busy.Store(true)
-		defer cutPower(primary) // ends that goroutine after a failure
-		for end := time.Now().Add(time.Minute); len(replica.segments()) < 2 || steps.Load() < 4; pause(syncTime / 2) {
+		defer boottest.CutPower(primary) // ends that goroutine after a failure
+		for end := time.Now().Add(time.Minute); len(replica.Segments()) < 2 || steps.Load() < 4; boottest.Pause(boottest.SyncTime / 2) {
 			if time.Now().After(end) {
-				c.t.Fatal("the replica does not compact its journal")
+				c.T.Fatal("the replica does not compact its journal")
 			}
 		}
-		pause(time.Duration(c.rng.Int64N(int64(6 * syncTime))))
-		cutPower(c.nodes...)
+		boottest.Pause(time.Duration(c.Rand.Int64N(int64(6 * boottest.SyncTime))))
+		boottest.CutPower(c.Nodes...)
 		b.stop()
-		primary.disk.SetFiles(nil)
-		c.restartAll()
+		primary.Disk.SetFiles(nil)
+		c.RestartAll()
 		b.check(nil)
 		var found []int64
 		for i, at := range places {
-			if replica.do("SELECT "+at.db, "GET "+at.key) == bulk("v") {
+			if replica.Do("SELECT "+at.db, "GET "+at.key) == bulk("v") {
 				found = append(found, int64(i))
 			}
 		}
 		if n := steps.Load(); len(found) != 1 || found[0] != n%4 && found[0] != (n+1)%4 {
-			c.t.Errorf("after %d acknowledged steps, the key is in the places %v", n, found)
+			c.T.Errorf("after %d acknowledged steps, the key is in the places %v", n, found)
 		}
 	})
 }
@@ -207,50 +208,50 @@ func TestVirtualPowerCutInReplicaSnapshot(t *testing.T) {
 // A forwarded write is on disk, and its reply is lost. The restarted primary recognizes the retry.
 func TestVirtualRetryAfterRestart(t *testing.T) {
 	checkOnly(t)
-	run(t, 3, settings{"replicas": "0", "appendfsync": "always", "hold": "30s"}, func(c *cluster) {
-		primary := c.nodes[2]
-		key := c.keyOn("key", primary)
-		c.nodes[0].want(":1|", "INCR "+key)
-		primary.disk.SetSyncTime(100 * time.Millisecond)
-		reply := c.nodes[0].background("INCR " + key)
-		pause(50 * time.Millisecond)
-		primary.nic.down.Store(true)
-		pause(200 * time.Millisecond)
-		cutPower(primary)
-		primary.disk.SetSyncTime(syncTime)
-		primary.start()
+	boottest.Run(t, 3, boottest.Settings{"replicas": "0", "appendfsync": "always", "hold": "30s"}, func(c *boottest.Cluster) {
+		primary := c.Nodes[2]
+		key := c.KeyOn("key", primary)
+		c.Nodes[0].Want(":1|", "INCR "+key)
+		primary.Disk.SetSyncTime(100 * time.Millisecond)
+		reply := c.Nodes[0].Background("INCR " + key)
+		boottest.Pause(50 * time.Millisecond)
+		primary.Mute(true)
+		boottest.Pause(200 * time.Millisecond)
+		boottest.CutPower(primary)
+		primary.Disk.SetSyncTime(boottest.SyncTime)
+		primary.Start()
 		if got := <-reply; got != ":2|" {
-			c.t.Errorf("the reply is %q", got)
+			c.T.Errorf("the reply is %q", got)
 		}
-		primary.want(bulk("2"), "GET "+key)
+		primary.Want(bulk("2"), "GET "+key)
 	})
 }
 
 // Loading expires nothing, although the journal is an hour old. Everything else comes back too.
 func TestVirtualRestartAnHourLater(t *testing.T) {
-	run(t, 1, settings{"appendfsync": "always"}, func(c *cluster) {
-		n := c.nodes[0]
+	boottest.Run(t, 1, boottest.Settings{"appendfsync": "always"}, func(c *boottest.Cluster) {
+		n := c.Nodes[0]
 		const library = "#!lua name=lib\nredis.register_function('f', function() return 7 end)"
-		n.want(":1|", "SET k 1 PX 100", "INCR k", "PERSIST k")
-		n.want(":1|", "SET gone 1 EX 60", "SET kept 1 EX 7200", "HSET h gone 1 kept 1", "HEXPIRE h 60 FIELDS 1 gone", "EXISTS gone")
-		n.want(":1|", "XADD s 1-1 f v", "XADD s 2-1 f v", "XGROUP CREATE s g 0", "XREADGROUP GROUP g c STREAMS s >", "XACK s g 1-1")
-		n.want(bulk("lib"), nodetest.Encode("FUNCTION", "LOAD", library))
-		n.want("+OK|", "ACL SETUSER alice on >secret ~* +get")
+		n.Want(":1|", "SET k 1 PX 100", "INCR k", "PERSIST k")
+		n.Want(":1|", "SET gone 1 EX 60", "SET kept 1 EX 7200", "HSET h gone 1 kept 1", "HEXPIRE h 60 FIELDS 1 gone", "EXISTS gone")
+		n.Want(":1|", "XADD s 1-1 f v", "XADD s 2-1 f v", "XGROUP CREATE s g 0", "XREADGROUP GROUP g c STREAMS s >", "XACK s g 1-1")
+		n.Want(bulk("lib"), nodetest.Encode("FUNCTION", "LOAD", library))
+		n.Want("+OK|", "ACL SETUSER alice on >secret ~* +get")
 		same := []string{"PEXPIRETIME kept", "XPENDING s g", "XINFO GROUPS s"}
 		var before []string
 		for _, line := range same {
-			before = append(before, n.do(line))
+			before = append(before, n.Do(line))
 		}
-		cutPower(n)
-		pause(time.Hour)
-		c.restartAll()
-		n.want(bulk("2"), "AUTH alice secret", "GET k")
-		n.want(":-1|", "TTL k")
-		n.want(":0|", "EXISTS gone")
-		n.want("*1|"+bulk("kept"), "HKEYS h")
-		n.want(":7|", "FCALL f 0")
+		boottest.CutPower(n)
+		boottest.Pause(time.Hour)
+		c.RestartAll()
+		n.Want(bulk("2"), "AUTH alice secret", "GET k")
+		n.Want(":-1|", "TTL k")
+		n.Want(":0|", "EXISTS gone")
+		n.Want("*1|"+bulk("kept"), "HKEYS h")
+		n.Want(":7|", "FCALL f 0")
 		for i, line := range same {
-			n.want(before[i], line)
+			n.Want(before[i], line)
 		}
 	})
 }
@@ -258,46 +259,46 @@ func TestVirtualRestartAnHourLater(t *testing.T) {
 // The leader changes while a journal loads, which takes longer than lost-slots-after.
 func TestVirtualLeaderChangesDuringLoading(t *testing.T) {
 	checkOnly(t)
-	run(t, 3, settings{"replicas": "0", "appendfsync": "always", "lost-slots-after": lostAfter.String()}, func(c *cluster) {
+	boottest.Run(t, 3, boottest.Settings{"replicas": "0", "appendfsync": "always", "lost-slots-after": lostAfter.String()}, func(c *boottest.Cluster) {
 		var keys []string
-		for _, n := range c.nodes {
-			keys = append(keys, c.keyOn("key", n))
-			n.want("+OK|", "SET "+keys[len(keys)-1]+" v")
+		for _, n := range c.Nodes {
+			keys = append(keys, c.KeyOn("key", n))
+			n.Want("+OK|", "SET "+keys[len(keys)-1]+" v")
 		}
-		cutPower(c.nodes...)
-		for _, n := range c.nodes {
-			n.disk.SetReadTime(lostAfter / 2)
-			n.start()
+		boottest.CutPower(c.Nodes...)
+		for _, n := range c.Nodes {
+			n.Disk.SetReadTime(lostAfter / 2)
+			n.Start()
 		}
 		leader := -1
-		c.await("a leader", func() bool {
-			s := c.nodes[0].status()
+		c.Await("a leader", func() bool {
+			s := c.Nodes[0].Status()
 			for _, m := range s.Nodes {
 				if m.ID == s.Leader {
-					leader = slices.IndexFunc(c.nodes, func(n *node) bool { return n.addr == m.Addr })
+					leader = slices.IndexFunc(c.Nodes, func(n *boottest.Node) bool { return n.Addr == m.Addr })
 				}
 			}
 			return leader >= 0
 		})
-		if strings.Contains(c.log.String(), "loaded the journal") {
-			c.t.Fatal("loading has ended too early")
+		if c.Logged("loaded the journal") {
+			c.T.Fatal("loading has ended too early")
 		}
-		cutPower(c.nodes[leader])
-		pause(2 * lostAfter)
-		start(c.nodes...)
-		c.awaitHealthy()
-		c.nodes[0].want(":3|", "EXISTS "+strings.Join(keys, " "))
+		boottest.CutPower(c.Nodes[leader])
+		boottest.Pause(2 * lostAfter)
+		boottest.Start(c.Nodes...)
+		c.AwaitHealthy()
+		c.Nodes[0].Want(":3|", "EXISTS "+strings.Join(keys, " "))
 	})
 }
 
 func TestVirtualAppendOnlyAtRunTime(t *testing.T) {
 	checkOnly(t)
-	run(t, 3, settings{"appendonly": "no", "appendfsync": "always"}, func(c *cluster) {
+	boottest.Run(t, 3, boottest.Settings{"appendonly": "no", "appendfsync": "always"}, func(c *boottest.Cluster) {
 		turn := func(value string, want bool) {
-			c.nodes[0].want("+OK|", "CONFIG SET appendonly "+value)
-			c.await("appendonly "+value, func() bool {
-				return !slices.ContainsFunc(c.nodes, func(n *node) bool {
-					files := n.disk.Files()
+			c.Nodes[0].Want("+OK|", "CONFIG SET appendonly "+value)
+			c.Await("appendonly "+value, func() bool {
+				return !slices.ContainsFunc(c.Nodes, func(n *boottest.Node) bool {
+					files := n.Disk.Files()
 					return want && files["MANIFEST"] == nil || !want && len(files) > 0
 				})
 			})
@@ -309,34 +310,34 @@ func TestVirtualAppendOnlyAtRunTime(t *testing.T) {
 			turn(map[bool]string{true: "yes", false: "no"}[on], on)
 		}
 		b.burst()
-		cutPower(c.nodes...)
+		boottest.CutPower(c.Nodes...)
 		b.stop()
-		c.restartAll()
+		c.RestartAll()
 		if b.check(nil) == 0 {
-			c.t.Error("no write was acknowledged")
+			c.T.Error("no write was acknowledged")
 		}
 		turn("no", false)
-		c.restartAll()
-		c.nodes[0].want(":0|", "DBSIZE")
+		c.RestartAll()
+		c.Nodes[0].Want(":0|", "DBSIZE")
 	})
 }
 
 // An omitted flag leaves the journals alone. An explicit no deletes them, once their keys are in memory.
 func TestVirtualRestartWithoutTheFlag(t *testing.T) {
 	checkOnly(t)
-	run(t, 3, settings{"appendfsync": "always"}, func(c *cluster) {
-		c.nodes[0].want("+OK|", "SET key value")
-		for _, n := range c.nodes {
-			delete(n.settings, "appendonly")
-			n.disk.SetReadTime(time.Second)
+	boottest.Run(t, 3, boottest.Settings{"appendfsync": "always"}, func(c *boottest.Cluster) {
+		c.Nodes[0].Want("+OK|", "SET key value")
+		for _, n := range c.Nodes {
+			delete(n.Settings, "appendonly")
+			n.Disk.SetReadTime(time.Second)
 		}
-		c.restartAll()
-		pause(lossWindow)
-		for _, n := range c.nodes {
-			n.settings["appendonly"] = "no"
+		c.RestartAll()
+		boottest.Pause(lossWindow)
+		for _, n := range c.Nodes {
+			n.Settings["appendonly"] = "no"
 		}
-		c.restartAll()
-		c.await("no journal", func() bool { return len(c.nodes[0].segments()) == 0 })
-		c.nodes[0].want(bulk("value"), "GET key")
+		c.RestartAll()
+		c.Await("no journal", func() bool { return len(c.Nodes[0].Segments()) == 0 })
+		c.Nodes[0].Want(bulk("value"), "GET key")
 	})
 }

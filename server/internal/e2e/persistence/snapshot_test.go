@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/ringcache/ringcache/server/internal/boottest"
 )
 
 // movedKeys is how many keys move during a snapshot. Some of them cross its cursor, whatever the hash function is.
@@ -46,15 +48,15 @@ func TestVirtualKeysMoveInReplicaSnapshot(t *testing.T) {
 	checkOnly(t)
 	for name, move := range map[string]keyMove{"RENAME": {}, "SWAPDB": {swapDB: true}, "transaction": {atomic: true}} {
 		t.Run(name, func(t *testing.T) {
-			run(t, 3, nil, func(c *cluster) { moveInSnapshots(c, move) })
+			boottest.Run(t, 3, nil, func(c *boottest.Cluster) { moveInSnapshots(c, move) })
 		})
 	}
 }
 
-func moveInSnapshots(c *cluster, move keyMove) {
+func moveInSnapshots(c *boottest.Cluster, move keyMove) {
 	const fillers, marker = 2000, "filler-value" // 4 MB, of which a snapshot queues one for a disk that hangs
-	primary, replica := c.nodes[0], c.nodes[1]
-	tag, other := "{"+c.keyOn("key", primary, replica)+"}", c.keyOn("other", c.nodes[2])
+	primary, replica := c.Nodes[0], c.Nodes[1]
+	tag, other := "{"+c.KeyOn("key", primary, replica)+"}", c.KeyOn("other", c.Nodes[2])
 	db, keys := move.at(tag, 0)
 	fill := []string{fmt.Sprint("SELECT ", db)}
 	for i := range fillers {
@@ -63,39 +65,39 @@ func moveInSnapshots(c *cluster, move keyMove) {
 	for _, key := range keys { // RENAME of a string or a listpack would be replicated by value
 		fill = append(fill, "HSET "+key+" field "+garbage[:600])
 	}
-	primary.want(":1|", fill...)
+	primary.Want(":1|", fill...)
 	for step := range 2 {
-		replica.disk.SetWriteRate(100 * slowDisk)
-		c.await("the end of the last snapshot", func() bool { return len(replica.segments()) == 1 })
-		pause(lossWindow)
-		replica.disk.HangAt(marker)
-		replica.wantNoError("BGREWRITEAOF")
-		c.await("the snapshot to reach the slot", replica.disk.Hangs)
+		replica.Disk.SetWriteRate(100 * slowDisk)
+		c.Await("the end of the last snapshot", func() bool { return len(replica.Segments()) == 1 })
+		boottest.Pause(lossWindow)
+		replica.Disk.HangAt(marker)
+		replica.WantNoError("BGREWRITEAOF")
+		c.Await("the snapshot to reach the slot", replica.Disk.Hangs)
 		// The transaction also syncs the journal, with the part of the snapshot before it.
 		lines, transaction := move.commands(tag, step), []string{"SELECT 9", "MULTI", "INCR " + tag, "INCR " + other, "EXEC"}
 		if move.atomic {
 			transaction = slices.Concat([]string{"MULTI"}, lines, []string{"SELECT 9"}, transaction[2:])
 		} else {
-			primary.want("+OK|", lines...)
+			primary.Want("+OK|", lines...)
 		}
-		reply := primary.background(transaction...)
-		pause(10 * syncTime)
-		replica.disk.SetWriteRate(4 * slowDisk)
-		replica.disk.Resume()
+		reply := primary.Background(transaction...)
+		boottest.Pause(10 * boottest.SyncTime)
+		replica.Disk.SetWriteRate(4 * slowDisk)
+		replica.Disk.Resume()
 		if got := <-reply; !strings.HasSuffix(got, fmt.Sprintf("|:%d|:%[1]d|", step+1)) {
-			c.t.Fatalf("the transaction returns %q", got)
+			c.T.Fatalf("the transaction returns %q", got)
 		}
 	}
-	cutPower(c.nodes...)
-	last := replica.disk.Files()[slices.Max(replica.segments())]
+	boottest.CutPower(c.Nodes...)
+	last := replica.Disk.Files()[slices.Max(replica.Segments())]
 	if copied := bytes.Count(last, []byte(marker)); copied == 0 || copied >= fillers {
-		c.t.Fatalf("the power cut has missed the slot's snapshot, which has %d keys", copied)
+		c.T.Fatalf("the power cut has missed the slot's snapshot, which has %d keys", copied)
 	}
-	primary.disk.SetFiles(nil)
-	replica.disk.SetWriteRate(100 * slowDisk)
-	c.restartAll()
+	primary.Disk.SetFiles(nil)
+	replica.Disk.SetWriteRate(100 * slowDisk)
+	c.RestartAll()
 	db, keys = move.at(tag, 2)
-	replica.want(fmt.Sprintf(":%d|", movedKeys), fmt.Sprint("SELECT ", db), "EXISTS "+strings.Join(keys, " "))
-	replica.want(fmt.Sprintf(":%d|", movedKeys+fillers), fmt.Sprint("SELECT ", db), "DBSIZE")
-	replica.want("*2|$1|2|$1|2|", "SELECT 9", "MGET "+tag+" "+other)
+	replica.Want(fmt.Sprintf(":%d|", movedKeys), fmt.Sprint("SELECT ", db), "EXISTS "+strings.Join(keys, " "))
+	replica.Want(fmt.Sprintf(":%d|", movedKeys+fillers), fmt.Sprint("SELECT ", db), "DBSIZE")
+	replica.Want("*2|$1|2|$1|2|", "SELECT 9", "MGET "+tag+" "+other)
 }

@@ -7,63 +7,64 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/server/internal/boottest"
 )
 
 // recoverWithStale runs the recovery plan that uses stale copies.
-func (n *node) recoverWithStale() {
-	n.c.t.Helper()
+func recoverWithStale(n *boottest.Node) {
+	n.Cluster.T.Helper()
 	var plan, done client.Recovery
-	n.c.await("a recovery plan", func() bool {
-		n.doJSON("CLUSTER RECOVER PLAN", &plan)
+	n.Cluster.Await("a recovery plan", func() bool {
+		n.DoJSON("CLUSTER RECOVER PLAN", &plan)
 		return plan.WithStale != nil
 	})
 	if stale := plan.WithStale; plan.Stale != 0 || stale.Stale == 0 || stale.Lost != plan.Lost-stale.Stale {
-		n.c.t.Fatalf("the plan is %+v, and with stale copies %+v", plan, stale)
+		n.Cluster.T.Fatalf("the plan is %+v, and with stale copies %+v", plan, stale)
 	}
-	if reply := n.doJSON("CLUSTER RECOVER START "+plan.WithStale.Plan, &done); done.Stale != plan.WithStale.Stale {
-		n.c.t.Fatalf("the recovery returns %s", reply)
+	if reply := n.DoJSON("CLUSTER RECOVER START "+plan.WithStale.Plan, &done); done.Stale != plan.WithStale.Stale {
+		n.Cluster.T.Fatalf("the recovery returns %s", reply)
 	}
 }
 
 // A primary's successor falls silent, and the primary returns. It keeps its copy, but serves it only with consent.
 func TestVirtualDeposedPrimaryKeepsItsCopy(t *testing.T) {
 	checkOnly(t)
-	run(t, 3, settings{"appendfsync": "always"}, func(c *cluster) {
-		other, deposed, successor := c.nodes[0], c.nodes[1], c.nodes[2]
-		key := c.keyOn("key", deposed, successor)
-		deposed.want("+OK|", "SET "+key+" old")
-		cutPower(deposed)
-		successor.awaitReply("+OK|", "SET "+key+" new")
-		cutPower(c.nodes...)
-		start(other, deposed)
-		c.await("the slot to wait", func() bool { return deposed.status().Slots.Unserved > 0 })
-		if got := deposed.do("READONLY", "GET "+key); got[0] != '-' {
-			c.t.Fatalf("the stale copy is served: %q", got)
+	boottest.Run(t, 3, boottest.Settings{"appendfsync": "always"}, func(c *boottest.Cluster) {
+		other, deposed, successor := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+		key := c.KeyOn("key", deposed, successor)
+		deposed.Want("+OK|", "SET "+key+" old")
+		boottest.CutPower(deposed)
+		successor.AwaitReply("+OK|", "SET "+key+" new")
+		boottest.CutPower(c.Nodes...)
+		boottest.Start(other, deposed)
+		c.Await("the slot to wait", func() bool { return deposed.Status().Slots.Unserved > 0 })
+		if got := deposed.Do("READONLY", "GET "+key); got[0] != '-' {
+			c.T.Fatalf("the stale copy is served: %q", got)
 		}
-		other.recoverWithStale()
-		other.awaitReply(bulk("old"), "GET "+key)
-		start(successor)
-		c.await("a replica", func() bool { return len(other.holders(key)) > 1 && successor.do("DBSIZE") == ":1|" })
-		successor.want(bulk("old"), "READONLY", "GET "+key)
+		recoverWithStale(other)
+		other.AwaitReply(bulk("old"), "GET "+key)
+		boottest.Start(successor)
+		c.Await("a replica", func() bool { return len(other.Holders(key)) > 1 && successor.Do("DBSIZE") == ":1|" })
+		successor.Want(bulk("old"), "READONLY", "GET "+key)
 	})
 }
 
 // Of two nodes, the one with the vote and the last write is lost.
 func TestVirtualStaleCopyWithoutQuorum(t *testing.T) {
 	checkOnly(t)
-	run(t, 2, settings{"appendfsync": "always"}, func(c *cluster) {
-		primary, replica := c.nodes[0], c.nodes[1]
-		key := c.keyOn("key", primary, replica)
-		primary.want("+OK|", "SET "+key+" old")
-		replica.disk.HangAt("new-value")
-		primary.awaitReply("+OK|", "SET "+key+" new-value")
-		pause(lossWindow) // the replica learns that it is out of sync
-		cutPower(c.nodes...)
-		start(replica)
-		pause(lossWindow)
-		replica.recoverWithStale()
-		c.await("either value", func() bool {
-			got := replica.do("GET " + key)
+	boottest.Run(t, 2, boottest.Settings{"appendfsync": "always"}, func(c *boottest.Cluster) {
+		primary, replica := c.Nodes[0], c.Nodes[1]
+		key := c.KeyOn("key", primary, replica)
+		primary.Want("+OK|", "SET "+key+" old")
+		replica.Disk.HangAt("new-value")
+		primary.AwaitReply("+OK|", "SET "+key+" new-value")
+		boottest.Pause(lossWindow) // the replica learns that it is out of sync
+		boottest.CutPower(c.Nodes...)
+		boottest.Start(replica)
+		boottest.Pause(lossWindow)
+		recoverWithStale(replica)
+		c.Await("either value", func() bool {
+			got := replica.Do("GET " + key)
 			return got == bulk("old") || got == bulk("new-value")
 		})
 	})
@@ -74,21 +75,21 @@ func TestVirtualAutoRecoveryOfSlots(t *testing.T) {
 	checkOnly(t)
 	for name, restarts := range map[string]bool{"stays down": false, "restarts empty": true} {
 		t.Run(name, func(t *testing.T) {
-			set := settings{"appendonly": "no", "auto-recover": "yes", "maxmemory-policy": "allkeys-lru", "lost-slots-after": "10s"}
-			run(t, 3, set, func(c *cluster) {
-				other, failing, replica := c.nodes[0], c.nodes[1], c.nodes[2]
-				key := c.keyOn("key", failing, replica)
-				failing.want("+OK|", "SET "+key+" old")
-				c.links.cut(failing, replica, 5*time.Second)
-				failing.want("+OK|", "SET "+key+" new")
-				cutPower(failing)
-				c.await("the slot to wait", func() bool { return other.status().Waiting.Slots > 0 })
+			set := boottest.Settings{"appendonly": "no", "auto-recover": "yes", "maxmemory-policy": "allkeys-lru", "lost-slots-after": "10s"}
+			boottest.Run(t, 3, set, func(c *boottest.Cluster) {
+				other, failing, replica := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+				key := c.KeyOn("key", failing, replica)
+				failing.Want("+OK|", "SET "+key+" old")
+				c.Links.Cut(failing, replica, 5*time.Second)
+				failing.Want("+OK|", "SET "+key+" new")
+				boottest.CutPower(failing)
+				c.Await("the slot to wait", func() bool { return other.Status().Waiting.Slots > 0 })
 				if restarts {
-					failing.start()
+					failing.Start()
 				}
-				other.awaitReply(bulk("old"), "GET "+key)
-				if reason := other.status().Health.Reason; !strings.Contains(reason, "writes may be lost") {
-					c.t.Errorf("the status says: %s", reason)
+				other.AwaitReply(bulk("old"), "GET "+key)
+				if reason := other.Status().Health.Reason; !strings.Contains(reason, "writes may be lost") {
+					c.T.Errorf("the status says: %s", reason)
 				}
 			})
 		})
@@ -101,18 +102,18 @@ func TestVirtualStaleCopyOutlastsItsFullSync(t *testing.T) {
 	checkOnly(t)
 	const keys, valueBytes, rtt = 4000, 2000, 10 * time.Millisecond
 	for name, test := range map[string]struct {
-		set  settings
+		set  boottest.Settings
 		kept bool
 	}{
-		"in memory":         {settings{"appendonly": "no"}, true},
-		"with a journal":    {settings{"appendfsync": "always"}, true},
-		"without the space": {settings{"appendonly": "no", "maxmemory": "10mb"}, false},
+		"in memory":         {boottest.Settings{"appendonly": "no"}, true},
+		"with a journal":    {boottest.Settings{"appendfsync": "always"}, true},
+		"without the space": {boottest.Settings{"appendonly": "no", "maxmemory": "10mb"}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			test.set["replica-buffer"], test.set["repair-after"] = "4mb", "never"
-			runWithRTT(t, rtt, 3, test.set, func(c *cluster) {
-				other, failing, replica := c.nodes[0], c.nodes[1], c.nodes[2]
-				tag := "{" + c.keyOn("tag", failing, replica) + "}"
+			boottest.RunWithRTT(t, rtt, 3, test.set, func(c *boottest.Cluster) {
+				other, failing, replica := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+				tag := "{" + c.KeyOn("tag", failing, replica) + "}"
 				setAll := func(letter string) (value string) {
 					value = strings.Repeat(letter, valueBytes)
 					for first := 0; first < keys; first += 100 {
@@ -120,39 +121,39 @@ func TestVirtualStaleCopyOutlastsItsFullSync(t *testing.T) {
 						for i := range 100 {
 							lines = append(lines, fmt.Sprint("SET ", tag, first+i, " ", value))
 						}
-						failing.want("+OK|", lines...)
+						failing.Want("+OK|", lines...)
 					}
 					return value
 				}
 				old := setAll("o")
-				for _, n := range c.others(replica) {
-					c.links.cut(n, replica, 10*time.Second)
-					c.links.cut(replica, n, 10*time.Second)
+				for _, n := range c.Others(replica) {
+					c.Links.Cut(n, replica, 10*time.Second)
+					c.Links.Cut(replica, n, 10*time.Second)
 				}
 				setAll("n") // more than the backlog holds
-				for end := time.Now().Add(time.Minute); !isHalfFilled(replica, keys*valueBytes); pause(rtt) {
+				for end := time.Now().Add(time.Minute); !isHalfFilled(replica, keys*valueBytes); boottest.Pause(rtt) {
 					if time.Now().After(end) {
-						c.t.Fatal("the full sync has not begun")
+						c.T.Fatal("the full sync has not begun")
 					}
 				}
-				cutPower(failing)
-				c.await("the slot to wait", func() bool { return other.status().Waiting.Slots > 0 })
+				boottest.CutPower(failing)
+				c.Await("the slot to wait", func() bool { return other.Status().Waiting.Slots > 0 })
 				if !test.kept {
 					var plan client.Recovery
-					if other.doJSON("CLUSTER RECOVER PLAN", &plan); plan.WithStale == nil || plan.WithStale.Stale != 0 {
-						c.t.Errorf("the plan with stale copies is %+v", plan.WithStale)
+					if other.DoJSON("CLUSTER RECOVER PLAN", &plan); plan.WithStale == nil || plan.WithStale.Stale != 0 {
+						c.T.Errorf("the plan with stale copies is %+v", plan.WithStale)
 					}
 					return
 				}
-				other.recoverWithStale()
-				other.awaitReply("+OK|", "SET "+tag+"later value")
+				recoverWithStale(other)
+				other.AwaitReply("+OK|", "SET "+tag+"later value")
 				if test.set["appendonly"] != "no" {
-					cutPower(other, replica)
-					start(other, replica)
+					boottest.CutPower(other, replica)
+					boottest.Start(other, replica)
 				}
-				other.awaitReply(fmt.Sprint(":", keys+1, "|"), "DBSIZE")
+				other.AwaitReply(fmt.Sprint(":", keys+1, "|"), "DBSIZE")
 				for _, i := range []int{keys * 3 / 4, keys - 1} { // the link has delivered the first writes late
-					other.want(bulk(old), fmt.Sprint("GET ", tag, i))
+					other.Want(bulk(old), fmt.Sprint("GET ", tag, i))
 				}
 			})
 		})
@@ -160,8 +161,8 @@ func TestVirtualStaleCopyOutlastsItsFullSync(t *testing.T) {
 }
 
 // isHalfFilled reports whether a node's keys take about half of that many bytes.
-func isHalfFilled(n *node, bytes int) bool {
-	_, rest, _ := strings.Cut(n.do("INFO memory"), "used_memory:")
+func isHalfFilled(n *boottest.Node, bytes int) bool {
+	_, rest, _ := strings.Cut(n.Do("INFO memory"), "used_memory:")
 	var used int
 	fmt.Sscanf(rest, "%d", &used)
 	return bytes/3 < used && used < bytes*3/4

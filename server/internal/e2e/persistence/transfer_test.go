@@ -19,33 +19,22 @@ import (
 	"github.com/ringcache/ringcache/internal/transfer/endpoint"
 	"github.com/ringcache/ringcache/internal/transfer/follow"
 	"github.com/ringcache/ringcache/internal/transfer/psync"
+	"github.com/ringcache/ringcache/server/internal/boottest"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 	"github.com/ringcache/ringcache/server/rdb"
 )
 
-func (c *cluster) must(err error) {
-	c.t.Helper()
-	if err != nil {
-		c.t.Fatal(err)
-	}
-}
-
-// DialContext implements client.Dialer.
-func (c *cluster) DialContext(ctx context.Context, _, addr string) (net.Conn, error) {
-	return c.net.Dial(ctx, addr)
-}
-
-// target returns the cluster as cachectl sees it.
-func (n *node) target(d client.Dialer) *transfer.Target {
-	n.c.t.Helper()
-	target, err := transfer.OpenTarget(n.c.t.Context(), n.addr, client.Options{Dialer: d})
-	n.c.must(err)
+// openTarget returns the cluster as cachectl sees it.
+func openTarget(n *boottest.Node, d client.Dialer) *transfer.Target {
+	n.Cluster.T.Helper()
+	target, err := transfer.OpenTarget(n.Cluster.T.Context(), n.Addr, client.Options{Dialer: d})
+	n.Cluster.Must(err)
 	return target
 }
 
 // markHooks is a client.Dialer that interrupts a backup before and after each attempt to take its marks.
 type markHooks struct {
-	c             *cluster
+	c             *boottest.Cluster
 	before, after func()
 }
 
@@ -82,72 +71,72 @@ func (c *hookedConn) Close() error {
 // backup has all writes before that point, and none after it.
 func TestVirtualBackupDuringRebalanceAndFailover(t *testing.T) {
 	checkOnly(t)
-	run(t, 3, settings{"appendfsync": "always"}, func(c *cluster) {
-		n, fill := c.nodes[0], []string{"MSET"}
+	boottest.Run(t, 3, boottest.Settings{"appendfsync": "always"}, func(c *boottest.Cluster) {
+		n, fill := c.Nodes[0], []string{"MSET"}
 		var fillers []string // occupy most slots, because empty ones move without a rebalance
 		for i := range 22_000 {
 			fillers, fill = append(fillers, strconv.Itoa(i)), append(fill, strconv.Itoa(i), "v")
 		}
-		n.drain()
-		c.await("the slots to leave", func() bool { return n.ownStatus().PrimarySlots == 0 })
-		n.want("+OK|", nodetest.Encode(fill...))
-		n.undrain()
-		pause(time.Second)
-		c.awaitHealthy()
+		drain(n)
+		c.Await("the slots to leave", func() bool { return n.OwnStatus().PrimarySlots == 0 })
+		n.Want("+OK|", nodetest.Encode(fill...))
+		undrain(n)
+		boottest.Pause(time.Second)
+		c.AwaitHealthy()
 		b := startBank(c, "bank")
 		defer b.stop()
 		b.burst()
 		faults := sync.OnceFunc(func() {
-			had := n.ownStatus().PrimarySlots
-			n.wantNoError("CLUSTER REBALANCE START")
+			had := n.OwnStatus().PrimarySlots
+			n.WantNoError("CLUSTER REBALANCE START")
 			b.burst()
-			c.await("a handoff", func() bool { return n.ownStatus().PrimarySlots > had })
-			victim := c.nodes[1]
-			key := c.keyOn("key", victim)
+			c.Await("a handoff", func() bool { return n.OwnStatus().PrimarySlots > had })
+			victim := c.Nodes[1]
+			key := c.KeyOn("key", victim)
 			b.burst()
-			cutPower(victim)
-			c.await("a failover", func() bool { return n.holders(key)[0] != victim })
+			boottest.CutPower(victim)
+			c.Await("a failover", func() bool { return n.Holders(key)[0] != victim })
 		})
 		var marked time.Time
 		hooks := &markHooks{c: c}
 		hooks.before = func() {
 			faults()
-			n.awaitReply("+OK|", "SET phase before")
+			n.AwaitReply("+OK|", "SET phase before")
 			b.burst()
 			marked = time.Now()
 		}
 		hooks.after = func() {
-			n.want("+OK|", "SET phase after")
-			pause(time.Second) // the streams deliver it
+			n.Want("+OK|", "SET phase after")
+			boottest.Pause(time.Second) // the streams deliver it
 		}
-		job := &backup.Backup{Target: n.target(hooks), SpoolDir: c.t.TempDir(), Warn: func(err error) { c.t.Log(err) }}
+		job := &backup.Backup{Target: openTarget(n, hooks), SpoolDir: c.T.TempDir(), Warn: func(err error) { c.T.Log(err) }}
 		defer job.Close()
-		_, err := job.Capture(c.t.Context())
-		c.must(err)
+		_, err := job.Capture(c.T.Context())
+		c.Must(err)
 		var file bytes.Buffer
 		_, err = job.WriteTo(&file)
-		c.must(err)
+		c.Must(err)
 		b.stop()
 
-		start(c.nodes...)
-		c.awaitHealthy()
-		n.want("+OK|", "FLUSHALL")
-		restore := transfer.Import{Target: n.target(c)}
-		c.must(restore.Run(c.t.Context(), transfer.NewStream("backup", &file, 0)))
-		c.restartAll()
-		n.want(bulk("before"), "GET phase")
-		n.want(fmt.Sprintf(":%d|", len(fillers)), "EXISTS "+strings.Join(fillers, " "))
+		boottest.Start(c.Nodes...)
+		c.AwaitHealthy()
+		n.Want("+OK|", "FLUSHALL")
+		restore := transfer.Import{Target: openTarget(n, c)}
+		c.Must(restore.Run(c.T.Context(), transfer.NewStream("backup", &file, 0)))
+		c.RestartAll()
+		n.Want(bulk("before"), "GET phase")
+		n.Want(fmt.Sprintf(":%d|", len(fillers)), "EXISTS "+strings.Join(fillers, " "))
 		if b.check(func(w *write) bool { return !w.acked.Before(marked) }) == 0 {
-			c.t.Error("no write was acknowledged")
+			c.T.Error("no write was acknowledged")
 		}
 	})
 }
 
 // scriptedSource starts a server that answers PSYNC with that RDB file and replication stream.
-func (c *cluster) scriptedSource(file []byte, stream string) endpoint.Topology {
-	nl, err := c.net.Listen(nodetest.AnyPort)
-	c.must(err)
-	c.t.Cleanup(func() { nl.Close() })
+func scriptedSource(c *boottest.Cluster, file []byte, stream string) endpoint.Topology {
+	nl, err := c.Net.Listen(nodetest.AnyPort)
+	c.Must(err)
+	c.T.Cleanup(func() { nl.Close() })
 	serve := func(cl *nodetest.Client) {
 		defer cl.Conn.Close()
 		for request, err := cl.TryReply(); err == nil; request, err = cl.TryReply() {
@@ -166,11 +155,11 @@ func (c *cluster) scriptedSource(file []byte, stream string) endpoint.Topology {
 	}
 	go func() {
 		for nc, err := nl.Accept(); err == nil; nc, err = nl.Accept() {
-			go serve(&nodetest.Client{TB: c.t, Conn: nc, Reader: bufio.NewReader(nc)})
+			go serve(&nodetest.Client{TB: c.T, Conn: nc, Reader: bufio.NewReader(nc)})
 		}
 	}()
-	source, err := endpoint.Endpoint{Addr: nl.Addr().String(), Dialer: c}.Discover(c.t.Context())
-	c.must(err)
+	source, err := endpoint.Endpoint{Addr: nl.Addr().String(), Dialer: c}.Discover(c.T.Context())
+	c.Must(err)
 	return source
 }
 
@@ -186,34 +175,34 @@ func expiringKeys(at time.Time, keys ...string) []byte {
 }
 
 // An import's source extends a TTL that has passed according to its RDB file. Before that command is applied, the
-// target loses power twice: with the overdue key in a record of its own, and then in a snapshot.
+// openTarget loses power twice: with the overdue key in a record of its own, and then in a snapshot.
 func TestVirtualImportExtendsOverdueKey(t *testing.T) {
 	checkOnly(t)
-	run(t, 3, settings{"appendfsync": "always"}, func(c *cluster) {
-		n, ctx, later := c.nodes[0], c.t.Context(), time.Now().Add(time.Hour).UnixMilli()
+	boottest.Run(t, 3, boottest.Settings{"appendfsync": "always"}, func(c *boottest.Cluster) {
+		n, ctx, later := c.Nodes[0], c.T.Context(), time.Now().Add(time.Hour).UnixMilli()
 		file := expiringKeys(time.Now().Add(-time.Second), "extended", "persisted", "overdue")
-		source := c.scriptedSource(file, nodetest.Cmd(fmt.Sprint("PEXPIREAT extended ", later))+nodetest.Cmd("PERSIST persisted"))
-		session, err := follow.Start(ctx, source, psync.Options{Follow: true, SpoolDir: c.t.TempDir()})
-		c.must(err)
+		source := scriptedSource(c, file, nodetest.Cmd(fmt.Sprint("PEXPIREAT extended ", later))+nodetest.Cmd("PERSIST persisted"))
+		session, err := follow.Start(ctx, source, psync.Options{Follow: true, SpoolDir: c.T.TempDir()})
+		c.Must(err)
 		defer session.Close()
-		target := n.target(c)
-		c.must(target.SetImportMode(ctx, true))
+		target := openTarget(n, c)
+		c.Must(target.SetImportMode(ctx, true))
 		snapshot := transfer.Import{Target: target, KeepExpired: true}
-		c.must(snapshot.Run(ctx, session.Sources()...))
+		c.Must(snapshot.Run(ctx, session.Sources()...))
 
-		c.restartAll()
-		n.want("+OK|", "SAVE")
-		c.restartAll()
-		n.want(":3|", "EXISTS extended persisted overdue")
+		c.RestartAll()
+		n.Want("+OK|", "SAVE")
+		c.RestartAll()
+		n.Want(":3|", "EXISTS extended persisted overdue")
 
 		cutOver := make(chan struct{})
 		close(cutOver)
-		c.must(session.Run(follow.Options{Target: target}, cutOver))
-		c.must(target.SetImportMode(ctx, false))
-		c.restartAll()
-		n.want("*3|$1|v|$1|v|$-1|", "MGET extended persisted overdue")
-		n.want(fmt.Sprintf(":%d|", later), "PEXPIRETIME extended")
-		n.want(":-1|", "TTL persisted")
+		c.Must(session.Run(follow.Options{Target: target}, cutOver))
+		c.Must(target.SetImportMode(ctx, false))
+		c.RestartAll()
+		n.Want("*3|$1|v|$1|v|$-1|", "MGET extended persisted overdue")
+		n.Want(fmt.Sprintf(":%d|", later), "PEXPIRETIME extended")
+		n.Want(":-1|", "TTL persisted")
 	})
 }
 
@@ -226,26 +215,26 @@ func TestVirtualImportNoticesLostWrites(t *testing.T) {
 		mayLose bool
 	}{{"everysec", 3, true}, {"no", 2, true}, {"everysec", 1, false}, {"always", 3, false}} {
 		t.Run(fmt.Sprint(tc.fsync, " ", tc.victims), func(t *testing.T) {
-			run(t, 3, settings{"appendfsync": tc.fsync}, func(c *cluster) {
-				n, ctx := c.nodes[2], c.t.Context()
+			boottest.Run(t, 3, boottest.Settings{"appendfsync": tc.fsync}, func(c *boottest.Cluster) {
+				n, ctx := c.Nodes[2], c.T.Context()
 				for round := range 2 {
 					keys := make([]string, 1000)
 					for i := range keys {
 						keys[i] = fmt.Sprint(round, ":", i)
 					}
-					job := transfer.Import{Target: n.target(c)}
+					job := transfer.Import{Target: openTarget(n, c)}
 					before, err := job.Target.Generation(ctx)
-					c.must(err)
+					c.Must(err)
 					file := bytes.NewReader(expiringKeys(time.Now().Add(time.Hour), keys...))
-					c.must(job.Run(ctx, transfer.NewStream("file", file, 0)))
-					cutPower(c.nodes[:tc.victims]...)
-					start(c.nodes...)
+					c.Must(job.Run(ctx, transfer.NewStream("file", file, 0)))
+					boottest.CutPower(c.Nodes[:tc.victims]...)
+					boottest.Start(c.Nodes...)
 					after, err := job.Target.Generation(ctx)
-					c.must(err)
-					c.awaitHealthy()
-					left := n.do("EXISTS " + strings.Join(keys, " "))
+					c.Must(err)
+					c.AwaitHealthy()
+					left := n.Do("EXISTS " + strings.Join(keys, " "))
 					if lost := after.LostSince(before) || after.RolledBackSince(before); lost && !tc.mayLose || !lost && left != ":1000|" {
-						c.t.Errorf("round %d: a loss is reported: %v, and EXISTS of 1000 keys is %s", round, lost, left)
+						c.T.Errorf("round %d: a loss is reported: %v, and EXISTS of 1000 keys is %s", round, lost, left)
 					}
 				}
 			})

@@ -4,37 +4,39 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ringcache/ringcache/server/internal/boottest"
 )
 
 // wantHeld sends a pipeline while the disk hangs, and checks that its last reply and those of others wait for the disk.
-func (n *node) wantHeld(lines []string, others ...<-chan string) {
-	n.c.t.Helper()
-	n.disk.Hang()
-	replies := append(others, n.background(lines...))
-	pause(500 * time.Millisecond)
+func wantHeld(n *boottest.Node, lines []string, others ...<-chan string) {
+	n.Cluster.T.Helper()
+	n.Disk.Hang()
+	replies := append(others, n.Background(lines...))
+	boottest.Pause(500 * time.Millisecond)
 	for range 2 { // one connection for each event loop
-		n.want("+PONG|", "PING")
+		n.Want("+PONG|", "PING")
 	}
 	for i, reply := range replies {
 		if len(reply) > 0 {
-			n.c.t.Errorf("%.50q: reply %d has not waited for the disk", lines, i)
+			n.Cluster.T.Errorf("%.50q: reply %d has not waited for the disk", lines, i)
 		}
 	}
-	n.disk.Resume()
+	n.Disk.Resume()
 	for _, reply := range replies {
 		if got := <-reply; got[0] == '-' {
-			n.c.t.Errorf("%.50q: got %q", lines, got)
+			n.Cluster.T.Errorf("%.50q: got %q", lines, got)
 		}
 	}
-	pause(2 * time.Second) // until all is synced, so that no reply waits for a disk that lags
+	boottest.Pause(2 * time.Second) // until all is synced, so that no reply waits for a disk that lags
 }
 
 func TestVirtualNoReplyBeforeWrite(t *testing.T) {
-	run(t, 1, settings{"threads": "2"}, func(c *cluster) {
-		n := c.nodes[0]
+	boottest.Run(t, 1, boottest.Settings{"threads": "2"}, func(c *boottest.Cluster) {
+		n := c.Nodes[0]
 		for _, policy := range []string{"everysec", "no", "always"} {
-			n.want("+OK|", "CONFIG SET appendfsync "+policy)
-			pause(time.Second)
+			n.Want("+OK|", "CONFIG SET appendfsync "+policy)
+			boottest.Pause(time.Second)
 			for _, lines := range [][]string{
 				{"INCR a"},
 				{"MSET a 1 b 2"},
@@ -45,58 +47,58 @@ func TestVirtualNoReplyBeforeWrite(t *testing.T) {
 				{"EVAL return(redis.call('incr','b')) 0"},
 				{"FLUSHALL"},
 			} {
-				n.wantHeld(lines)
+				wantHeld(n, lines)
 			}
-			first, second := n.background("BLPOP list 0"), n.background("BLPOP list 0")
-			pause(100 * time.Millisecond)
-			n.wantHeld([]string{"RPUSH list 1 2"}, first, second)
+			first, second := n.Background("BLPOP list 0"), n.Background("BLPOP list 0")
+			boottest.Pause(100 * time.Millisecond)
+			wantHeld(n, []string{"RPUSH list 1 2"}, first, second)
 		}
 	})
 }
 
 func TestVirtualRepliesDoNotWaitForSyncs(t *testing.T) {
-	run(t, 1, nil, func(c *cluster) {
-		n := c.nodes[0]
-		n.disk.SetSyncTime(400 * time.Millisecond)
+	boottest.Run(t, 1, nil, func(c *boottest.Cluster) {
+		n := c.Nodes[0]
+		n.Disk.SetSyncTime(400 * time.Millisecond)
 		for range 50 {
 			began := time.Now()
-			if n.want("+OK|", "SET a 1"); time.Since(began) > syncTime {
-				c.t.Fatalf("a write took %v", time.Since(began))
+			if n.Want("+OK|", "SET a 1"); time.Since(began) > boottest.SyncTime {
+				c.T.Fatalf("a write took %v", time.Since(began))
 			}
-			pause(50 * time.Millisecond)
+			boottest.Pause(50 * time.Millisecond)
 		}
 	})
 }
 
 func TestVirtualReadsOutliveHungWrite(t *testing.T) {
-	run(t, 1, nil, func(c *cluster) {
-		n := c.nodes[0]
-		n.want("+OK|", "SET a 1")
-		n.disk.Hang()
-		if got := n.do("SET b 1"); got[0] != '-' {
-			c.t.Errorf("a write that is not on disk returns %q", got)
+	boottest.Run(t, 1, nil, func(c *boottest.Cluster) {
+		n := c.Nodes[0]
+		n.Want("+OK|", "SET a 1")
+		n.Disk.Hang()
+		if got := n.Do("SET b 1"); got[0] != '-' {
+			c.T.Errorf("a write that is not on disk returns %q", got)
 		}
-		n.awaitReply("$1|1|", "GET a")
-		n.disk.Resume()
-		n.awaitReply("+OK|", "SET b 2")
+		n.AwaitReply("$1|1|", "GET a")
+		n.Disk.Resume()
+		n.AwaitReply("+OK|", "SET b 2")
 	})
 }
 
 func TestVirtualWriteWaitsWithoutInSyncReplica(t *testing.T) {
 	checkOnly(t)
-	run(t, 3, nil, func(c *cluster) {
-		n, replica := c.nodes[0], c.nodes[1]
-		set := "SET " + c.keyOn("key", n, replica) + " v"
-		pause(2 * time.Second)
-		n.disk.Hang()
-		reply := n.background(set)
-		if pause(100 * time.Millisecond); len(reply) == 0 {
-			c.t.Error("a replicated write waits for the disk")
+	boottest.Run(t, 3, nil, func(c *boottest.Cluster) {
+		n, replica := c.Nodes[0], c.Nodes[1]
+		set := "SET " + c.KeyOn("key", n, replica) + " v"
+		boottest.Pause(2 * time.Second)
+		n.Disk.Hang()
+		reply := n.Background(set)
+		if boottest.Pause(100 * time.Millisecond); len(reply) == 0 {
+			c.T.Error("a replicated write waits for the disk")
 		}
-		n.disk.Resume()
-		cutPower(replica)
-		n.want("+OK|", set)
-		pause(2 * time.Second)
-		n.wantHeld([]string{set})
+		n.Disk.Resume()
+		boottest.CutPower(replica)
+		n.Want("+OK|", set)
+		boottest.Pause(2 * time.Second)
+		wantHeld(n, []string{set})
 	})
 }

@@ -1,5 +1,5 @@
 // Package replication tests synchronous replication, WAIT, slot handoff and replicas that fall behind. The tests run
-// whole nodes in this process through package nodetest. The package must contain only tests.
+// whole nodes in this process through packages nodetest and boottest. The package must contain only tests.
 package replication
 
 import (

@@ -1,4 +1,4 @@
-package persistence
+package boottest
 
 import (
 	"net"
@@ -11,25 +11,25 @@ import (
 )
 
 // direction names a sender and a receiver.
-type direction struct{ from, to *node }
+type direction struct{ from, to *Node }
 
-// links injects faults between the nodes. Clients are not affected.
-type links struct {
+// Links injects faults between the nodes. Clients are not affected.
+type Links struct {
 	mu       sync.Mutex             // guards what follows
 	conns    map[net.Conn]direction // the dialing ends
 	cutUntil map[direction]time.Time
 	latency  time.Duration // one way
 }
 
-func newLinks(rtt time.Duration) *links {
-	return &links{conns: map[net.Conn]direction{}, cutUntil: map[direction]time.Time{}, latency: rtt / 2}
+func newLinks(rtt time.Duration) *Links {
+	return &Links{conns: map[net.Conn]direction{}, cutUntil: map[direction]time.Time{}, latency: rtt / 2}
 }
 
 // nodeAt returns the node with that bus address, or nil.
-func (c *cluster) nodeAt(addr string) *node {
+func (c *Cluster) nodeAt(addr string) *Node {
 	at, _ := netip.ParseAddrPort(addr)
-	for _, n := range c.nodes {
-		if netip.MustParseAddrPort(n.addr).Port()+config.BusPortOffset == at.Port() {
+	for _, n := range c.Nodes {
+		if netip.MustParseAddrPort(n.Addr).Port()+config.BusPortOffset == at.Port() {
 			return n
 		}
 	}
@@ -37,7 +37,7 @@ func (c *cluster) nodeAt(addr string) *node {
 }
 
 // change runs fn under the lock, and applies the result to all connections.
-func (l *links) change(fn func()) {
+func (l *Links) change(fn func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	fn()
@@ -47,27 +47,27 @@ func (l *links) change(fn func()) {
 	}
 }
 
-func (l *links) add(nc net.Conn, d direction) { l.change(func() { l.conns[nc] = d }) }
+func (l *Links) add(nc net.Conn, d direction) { l.change(func() { l.conns[nc] = d }) }
 
-func (l *links) remove(nc net.Conn) {
+func (l *Links) remove(nc net.Conn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.conns, nc)
 }
 
-// cut drops the packets in one direction for some time. Connections deliver their data afterwards.
-func (l *links) cut(from, to *node, lasts time.Duration) {
+// Cut drops the packets in one direction for some time. Connections deliver their data afterwards.
+func (l *Links) Cut(from, to *Node, lasts time.Duration) {
 	l.change(func() { l.cutUntil[direction{from, to}] = time.Now().Add(lasts) })
 }
 
-func (l *links) isCut(d direction) bool {
+func (l *Links) isCut(d direction) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return time.Now().Before(l.cutUntil[d])
 }
 
-// reset breaks the connections that one node has opened to another.
-func (l *links) reset(from, to *node) {
+// Reset breaks the connections that one node has opened to another.
+func (l *Links) Reset(from, to *Node) {
 	l.change(func() {
 		for nc, d := range l.conns {
 			if d == (direction{from, to}) {
@@ -76,3 +76,6 @@ func (l *links) reset(from, to *node) {
 		}
 	})
 }
+
+// SetLatency sets the one-way delay of all connections between nodes.
+func (l *Links) SetLatency(d time.Duration) { l.change(func() { l.latency = d }) }

@@ -1,4 +1,5 @@
-// Package decimal formats floating-point numbers like Redis 7.2, as the shortest text that round-trips.
+// Package decimal parses integers like Redis, and formats floating-point numbers like Redis 7.2, as the shortest text
+// that round-trips.
 //
 // Redis uses Grisu2, which emits an extra digit for about one number in a thousand. This package never does.
 package decimal

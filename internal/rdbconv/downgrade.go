@@ -101,11 +101,11 @@ func (c *converter) times(n uint64, read func()) {
 
 // elements reads a listpack of groups of the given size, and passes each element with its index in its group.
 func (c *converter) elements(groupSize uint64, visit func(i uint64, element []byte)) (groups uint64) {
-	var p listpack
+	var p packedTexts
 	if c.err == nil {
 		c.err = p.open(&c.in)
 	}
-	for ; c.err == nil && p.more(); groups++ {
+	for ; c.err == nil && p.More(); groups++ {
 		for i := uint64(0); i < groupSize && c.err == nil; i++ {
 			var element []byte
 			if element, c.err = p.next(); c.err == nil {

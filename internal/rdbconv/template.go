@@ -76,7 +76,7 @@ func (ts *Templates) ReadHash(in Input, typ rdb.Type, write func([]byte)) (field
 	case rdb.TypeHashTemplateArrayRef:
 		id, err = in.Length()
 	}
-	next, packed := func() ([]byte, error) { return in.String(nil) }, new(listpack)
+	next, packed := func() ([]byte, error) { return in.String(nil) }, new(packedTexts)
 	if err == nil && (typ == rdb.TypeHashTemplateListpack || typ == rdb.TypeHashTemplateListpackRef) {
 		id, err = packed.openValues(in)
 		next = packed.next
@@ -89,7 +89,7 @@ func (ts *Templates) ReadHash(in Input, typ rdb.Type, write func([]byte)) (field
 			return 0, 0, fmt.Errorf("%w: no hash template has the ID %d", rdb.ErrFormat, id)
 		}
 	}
-	if size, err = t.writeHash(next, write); err == nil && packed.more() {
+	if size, err = t.writeHash(next, write); err == nil && packed.More() {
 		err = errValueCount
 	}
 	return t.count, size, err
@@ -150,15 +150,15 @@ func readOwnNames(in Input) (template, error) {
 	case form != inListpack:
 		return template{}, fmt.Errorf("%w: unknown format %d", errTemplate, form)
 	}
-	var names listpack
+	var names packedTexts
 	if err := names.open(in); err != nil {
 		return template{}, err
 	}
-	return readNames(names.more, names.next, maxTemplateBytes)
+	return readNames(names.More, names.next, maxTemplateBytes)
 }
 
 // openValues reads a listpack of values, and returns the template ID that is its first element.
-func (l *listpack) openValues(in Input) (id uint64, err error) {
+func (l *packedTexts) openValues(in Input) (id uint64, err error) {
 	if err := l.open(in); err != nil {
 		return 0, err
 	}

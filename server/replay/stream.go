@@ -1,9 +1,9 @@
 package replay
 
 import (
-	"encoding/binary"
 	"math"
 
+	"github.com/ringcache/ringcache/internal/listpack"
 	"github.com/ringcache/ringcache/server/internal/command/stream"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/rdb"
@@ -12,7 +12,7 @@ import (
 // streamForRedis88 sets Redis88 and NeedsRedis88 of a stream, whose Value is that of DUMP.
 //
 // DUMP prefers the type of Redis 7.0, which lacks the consumers' active times. And for strings of three lengths, Redis
-// 8.8 expects a shorter backlen than Redis 7 does: see [store.IsBacklenAmbiguous]. Other types can avoid listpacks.
+// 8.8 expects a shorter backlen than Redis 7 does: see [listpack.IsBacklenAmbiguous]. Other types can do without.
 func (d *dumper) streamForRedis88(it store.Item, key *Key) error {
 	dst, err := d.buffer(it)
 	if err != nil {
@@ -28,7 +28,7 @@ func (d *dumper) streamForRedis88(it store.Item, key *Key) error {
 	return err
 }
 
-// shortenNodes applies shortenBacklens to the nodes of a stream's value. It returns nil if that changes none.
+// shortenNodes shortens the backlens in the nodes of a stream's value. It returns nil if that changes none.
 func (d *dumper) shortenNodes(it store.Item, value []byte) (out []byte, _ error) {
 	r, copied := rdb.NewReader(value[1:], math.MaxInt), 0
 	nodes, _ := r.Length()
@@ -39,7 +39,7 @@ func (d *dumper) shortenNodes(it store.Item, value []byte) (out []byte, _ error)
 		if err != nil {
 			return nil, err
 		}
-		short := shortenBacklens(node)
+		short := listpack.Packed(node).ShortenBacklens()
 		if short == nil {
 			continue
 		}
@@ -55,22 +55,4 @@ func (d *dumper) shortenNodes(it store.Item, value []byte) (out []byte, _ error)
 		out = append(out, value[copied:]...)
 	}
 	return out, nil
-}
-
-// shortenBacklens returns a copy of a listpack without the leading zeros of backlens, or nil if it has none.
-func shortenBacklens(p store.Packed) (out []byte) {
-	const stringHeader = 5 // of a long element
-	copied := 0
-	for pos := p.First(); !p.AtEnd(pos); pos, _ = p.Next(pos) {
-		if s := p.At(pos).Str; store.IsBacklenAmbiguous(s) {
-			zero := int(pos) + stringHeader + len(s)
-			out, copied = append(append(out, p[copied:zero]...), p[zero+1]&^0x80), zero+2
-		}
-	}
-	if out == nil {
-		return nil
-	}
-	out = append(out, p[copied:]...)
-	binary.LittleEndian.PutUint32(out, uint32(len(out)))
-	return out
 }

@@ -1,5 +1,7 @@
 package store
 
+import "github.com/ringcache/ringcache/internal/listpack"
+
 // Builder builds a large collection incrementally, releasing the latch between steps, before the collection is stored
 // under a key. Compaction does not move it until then. The caller of each method must hold the slot's latch.
 type Builder struct {
@@ -65,12 +67,12 @@ func (b *Builder) GrowIndex() {
 
 // AddChunk appends the elements of p to a list.
 func (b *Builder) AddChunk(p Packed) {
-	b.object.(*quicklist).add(p[packedHeader:len(p)-1], p.Len(), b.ks.listLimit())
+	b.object.(*quicklist).add(p[listpack.HeaderSize:len(p)-1], p.Len(), b.ks.listLimit())
 }
 
 // Push appends one element to a list.
 func (b *Builder) Push(elem []byte) {
-	b.object.(*quicklist).push(false, packText(elem), b.ks.listLimit())
+	b.object.(*quicklist).push(false, listpack.Encode(elem), b.ks.listLimit())
 }
 
 // AddMember adds a new member to a set.

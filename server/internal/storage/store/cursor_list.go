@@ -7,7 +7,7 @@ import "slices"
 func (c *Cursor) advanceList(q *quicklist, budget int) (done bool) {
 	var digits [maxIntLen]byte
 	(&List{q: q}).Scan(c.sent, q.n-c.sent, func(e Element) bool {
-		c.batch(EditOp{Kind: EditAdd}, e.text(&digits))
+		c.batch(EditOp{Kind: EditAdd}, e.Text(&digits))
 		c.sent++
 		return c.bytes < budget
 	})

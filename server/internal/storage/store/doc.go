@@ -31,8 +31,8 @@
 //	total                                                                              15 to 19
 //
 // From the bottom up: memory.go, class.go, pool.go, medium.go, ospage.go and large.go are the allocator; segment.go,
-// table.go and find.go the index; entry.go, item.go and write.go keys and values. Small collections use packed.go
-// (listpack), oversized.go and intset.go, large ones dict.go and quicklist.go, and other types opaque.go. expire.go and
+// table.go and find.go the index; entry.go, item.go and write.go keys and values. Small collections use package
+// listpack, oversized.go and intset.go, large ones dict.go and quicklist.go, and other types opaque.go. expire.go and
 // evict.go remove keys, compact.go and object.go reclaim memory, and undo.go rolls commands back.
 //
 // # Iteration

@@ -52,7 +52,7 @@ func (h *Hash) setItem(it Item) {
 	}
 	switch _, enc := it.e.kind(); {
 	case enc == encOversized:
-		h.packed().prefetchMembers(2)
+		prefetchPacked(h.packed(), 2)
 	case enc.isObject():
 		h.t, _ = it.Object().(*hashTable)
 	}
@@ -99,11 +99,11 @@ func (h *Hash) Get(field []byte) (val Element, ok bool) {
 		return Element{Str: it.e.stored()}, true
 	}
 	p := h.packed()
-	pos, ok := p.findField(field)
+	pos, ok := findField(p, field)
 	if !ok {
 		return Element{}, false
 	}
-	return p.At(p.after(pos)), true
+	return p.At(p.After(pos)), true
 }
 
 func (h *Hash) isExpired(it Item) bool {
@@ -133,9 +133,9 @@ func (h *Hash) Each(fn func(field, val Element)) {
 	default:
 		p := h.packed()
 		for pos := p.First(); !p.AtEnd(pos); {
-			val := p.after(pos)
+			val := p.After(pos)
 			fn(p.At(pos), p.At(val))
-			pos = p.after(val)
+			pos = p.After(val)
 		}
 	}
 }
@@ -204,7 +204,7 @@ func (h *Hash) Random() (field, val Element, ok bool) {
 		if n := h.Stored(); n > 0 {
 			p := h.packed()
 			pos, _ := p.Seek(2 * rand.IntN(n))
-			return p.At(pos), p.At(p.after(pos)), true
+			return p.At(pos), p.At(p.After(pos)), true
 		}
 		return field, val, false
 	}
@@ -232,11 +232,11 @@ func (h *Hash) Draw(n int, fn func(field, val Element) bool) {
 	}
 	p := h.packed()
 	at := make([]Pos, 0, h.Stored())
-	for pos := p.First(); !p.AtEnd(pos); pos = p.after(p.after(pos)) {
+	for pos := p.First(); !p.AtEnd(pos); pos = p.After(p.After(pos)) {
 		at = append(at, pos)
 	}
 	for range n {
-		if pos := at[rand.IntN(len(at))]; !fn(p.At(pos), p.At(p.after(pos))) {
+		if pos := at[rand.IntN(len(at))]; !fn(p.At(pos), p.At(p.After(pos))) {
 			return
 		}
 	}
@@ -281,4 +281,4 @@ func (h *Hash) Sample(n int, fn func(field, val Element)) {
 }
 
 // findField is Find for a hash field.
-func (p Packed) findField(name []byte) (Pos, bool) { return p.Find(p.First(), 1, name) }
+func findField(p Packed, name []byte) (Pos, bool) { return p.Find(p.First(), 1, name) }

@@ -1,5 +1,7 @@
 package store
 
+import "github.com/ringcache/ringcache/internal/listpack"
+
 // Expect prepares for setting alternating fields and values. As in Redis, one that is too long changes the encoding
 // before any is set.
 func (h *Hash) Expect(pairs [][]byte) {
@@ -82,8 +84,8 @@ func (h *Hash) ExpireField(field []byte) {
 }
 
 func (h *Hash) create(field, val []byte) {
-	th, f, v := h.ks.Thresholds(), packText(field), packText(val)
-	size, enc := packedFrame+f.total()+v.total(), EncListpack
+	th, f, v := h.ks.Thresholds(), listpack.Encode(field), listpack.Encode(val)
+	size, enc := listpack.FrameSize+f.Size()+v.Size(), EncListpack
 	if max(len(field), len(val), h.longest) > th.HashValue || th.HashEntries < 1 {
 		enc = EncHashtable
 	}
@@ -94,13 +96,13 @@ func (h *Hash) create(field, val []byte) {
 		return
 	}
 	h.it = h.ks.createPacked(h.r, TypeHash, enc, size, h.batch, h.now)
-	h.packed()[:packedFrame].appendPair(f, v)
+	appendPair(h.packed()[:listpack.FrameSize], f, v)
 }
 
 // appendPair appends a field and its value in place. p must have the capacity.
-func (p Packed) appendPair(f, v packedElement) {
-	p = p.splice(p.end(), 0, f)
-	p.splice(p.end(), 0, v)
+func appendPair(p Packed, f, v listpack.Encoded) {
+	p = p.Splice(p.End(), 0, f)
+	p.Splice(p.End(), 0, v)
 }
 
 // mayGrow reports whether the small form can take that many more fields and bytes.
@@ -114,36 +116,36 @@ func (h *Hash) mayGrow(p Packed, fields, bytes int) bool {
 // setPacked implements Set for the small form, and converts the hash if it becomes too large.
 func (h *Hash) setPacked(field, val []byte) (created bool) {
 	p := h.packed()
-	v := packText(val)
-	pos, ok := p.findField(field)
+	v := listpack.Encode(val)
+	pos, ok := findField(p, field)
 	if !ok {
-		f := packText(field)
-		size := f.total() + v.total()
+		f := listpack.Encode(field)
+		size := f.Size() + v.Size()
 		if !h.mayGrow(p, 1, size) {
 			h.enlarge(false)
 			return false // the caller sets the field in the large form
 		}
 		h.it = h.ks.resizePacked(h.r, h.it, len(p)+size)
-		h.packed()[:len(p)].appendPair(f, v)
+		appendPair(h.packed()[:len(p)], f, v)
 		if h.packed().Len()/2 > h.ks.Thresholds().HashEntries {
 			h.enlarge(false)
 		}
 		return true
 	}
-	pos = p.after(pos)
-	old, size := int(p.after(pos)-pos), v.total()
+	pos = p.After(pos)
+	old, size := int(p.After(pos)-pos), v.Size()
 	switch {
 	case size == old:
-		v.put(p[pos:])
+		v.Put(p[pos:])
 	case size < old:
-		p = p.splice(pos, old, v)
+		p = p.Splice(pos, old, v)
 		h.it = h.ks.resizePacked(h.r, h.it, len(p))
 	case !h.mayGrow(p, 0, size-old):
 		h.enlarge(false)
 	default:
 		n := len(p)
 		h.it = h.ks.resizePacked(h.r, h.it, n+size-old)
-		h.packed()[:n].splice(pos, old, v)
+		h.packed()[:n].Splice(pos, old, v)
 	}
 	return false
 }
@@ -188,7 +190,7 @@ func (h *Hash) Delete(field []byte) bool {
 		return true
 	}
 	p := h.packed()
-	pos, ok := p.findField(field)
+	pos, ok := findField(p, field)
 	if ok {
 		p = p.Delete(pos, 2)
 		h.it = h.ks.resizePacked(h.r, h.it, len(p))
@@ -233,14 +235,14 @@ func (ks *Keyspace) CreateHash(r Ref, it Item, fields []HashField, form HashForm
 	th := ks.Thresholds()
 	bytes, longest, volatile := measureFields(fields)
 	enc := EncHashtable
-	switch small := form == HashBySize && len(fields) <= th.HashEntries && longest <= th.HashValue && bytes < PackedMax; {
+	switch small := form == HashBySize && len(fields) <= th.HashEntries && longest <= th.HashValue && bytes < listpack.MaxSize; {
 	case form == HashSmallEx, small && volatile:
 		enc = EncListpackEx
 	case small:
 		enc = EncListpack
 	}
 	if enc == EncListpack || enc == EncHashtable && !volatile && staysPacked(len(fields), th.HashEntries, bytes) {
-		p := NewPacked(make([]byte, 0, bytes))
+		p := listpack.New(make([]byte, 0, bytes))
 		for i := range fields {
 			p = p.Append(fields[i].Name).Append(fields[i].Value)
 		}
@@ -258,7 +260,7 @@ func (ks *Keyspace) CreateHash(r Ref, it Item, fields []HashField, form HashForm
 
 // measureFields returns the fields' size as a listpack, the longest name or value, and whether any has an expiry.
 func measureFields(fields []HashField) (bytes, longest int, volatile bool) {
-	bytes = packedFrame
+	bytes = listpack.FrameSize
 	for i := range fields {
 		f := &fields[i]
 		bytes += packedSize(f.Name) + packedSize(f.Value)

@@ -5,6 +5,8 @@ import (
 	"math"
 	"strconv"
 	"unsafe"
+
+	"github.com/ringcache/ringcache/internal/decimal"
 )
 
 // MaxKey is the longest key in bytes. The reader of requests refuses longer arguments, whatever the settings are.
@@ -81,7 +83,7 @@ func (it Item) Int() (int64, bool) {
 		return it.e.int(), true
 	}
 	if v := it.e.stored(); len(v) <= maxIntLen {
-		return ParseInt(v)
+		return decimal.ParseInt(v)
 	}
 	return 0, false
 }

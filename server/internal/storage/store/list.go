@@ -1,6 +1,10 @@
 package store
 
-import "math"
+import (
+	"math"
+
+	"github.com/ringcache/ringcache/internal/listpack"
+)
 
 // List is a handle to a list key, which need not exist yet. It is valid under the slot's latch, until the key is
 // changed by other means. A small list is a [Packed], edited in place. It becomes a quicklist when it exceeds one
@@ -135,7 +139,7 @@ func (l *List) Scan(first, n int, fn func(Element) bool) {
 		if n--; !fn(p.At(pos)) || n == 0 {
 			return
 		}
-		if pos = p.after(pos); p.AtEnd(pos) {
+		if pos = p.After(pos); p.AtEnd(pos) {
 			at, _ = l.q.next(at)
 			p = l.q.packed(at)
 			pos = p.First()
@@ -177,7 +181,7 @@ func (l *List) Push(left bool, elems ...[]byte) {
 		l.q.report(func(c *Cursor) { c.pushHead(elems) })
 	}
 	for _, e := range elems {
-		l.q.push(left, packText(e), limit)
+		l.q.push(left, listpack.Encode(e), limit)
 	}
 	l.q.syncUsage(l.r)
 }
@@ -185,15 +189,15 @@ func (l *List) Push(left bool, elems ...[]byte) {
 // Add appends the elements of p, converting the list as Push would.
 func (l *List) Add(p Packed) {
 	limit := l.ks.listLimit()
-	elements, count := p[packedHeader:len(p)-1], p.Len()
+	elements, count := p[listpack.HeaderSize:len(p)-1], p.Len()
 	if l.q == nil {
 		was, had := l.extent()
 		if limit.allows(had+count, was+len(elements)) {
 			l.resizeSmall(was + len(elements))
 			to := l.small()
 			copy(to[was-1:], elements)
-			to[len(to)-1] = packedEnd
-			putPackedHeader(to, had+count)
+			to[len(to)-1] = listpack.Terminator
+			to.Recount(had + count)
 			return
 		}
 		l.Grow()
@@ -215,7 +219,7 @@ func (l *List) Grow() {
 	if l.it.r != 0 {
 		p := l.small()
 		at = l.it.ExpireAt()
-		q.add(p[packedHeader:len(p)-1], p.Len(), l.ks.listLimit())
+		q.add(p[listpack.HeaderSize:len(p)-1], p.Len(), l.ks.listLimit())
 	}
 	l.it = l.ks.SetObject(l.r, l.it, q, at, l.now)
 	q.markAccounted()
@@ -224,12 +228,12 @@ func (l *List) Grow() {
 
 // Shrink converts the list to the small form if it fits in half a chunk. Call it after removing elements.
 func (l *List) Shrink() {
-	if l.q == nil || !l.ks.listLimit().half().allows(l.q.n, packedFrame+l.q.size) {
+	if l.q == nil || !l.ks.listLimit().half().allows(l.q.n, listpack.FrameSize+l.q.size) {
 		return
 	}
-	b := NewPacked(make([]byte, 0, packedFrame+l.q.size))
-	l.EachChunk(func(p Packed) { b = append(b[:len(b)-1], p[packedHeader:]...) })
-	putPackedHeader(b, l.q.n)
+	b := listpack.New(make([]byte, 0, listpack.FrameSize+l.q.size))
+	l.EachChunk(func(p Packed) { b = append(b[:len(b)-1], p[listpack.HeaderSize:]...) })
+	b.Recount(l.q.n)
 	l.it = l.ks.SetPacked(l.r, l.it, TypeList, EncListpack, b, l.it.ExpireAt(), l.now)
 	l.q = nil
 }
@@ -256,7 +260,7 @@ func (l *List) Set(i int, elem []byte) {
 	limit := l.ks.listLimit()
 	l.growFor(elem, limit)
 	p, at, pos := l.seek(i)
-	e := packText(elem)
+	e := listpack.Encode(elem)
 	if l.q != nil {
 		if l.q.log != nil {
 			l.q.log.recordElement(undoSet, i, p.At(pos).Append(nil))
@@ -266,7 +270,7 @@ func (l *List) Set(i int, elem []byte) {
 		l.q.syncUsage(l.r)
 		return
 	}
-	l.spliceSmall(pos, int(p.after(pos)-pos), e)
+	l.spliceSmall(pos, int(p.After(pos)-pos), e)
 }
 
 // growFor converts the list to a quicklist if adding elem would exceed the limit.
@@ -286,17 +290,17 @@ func (l *List) Insert(before bool, pivot, elem []byte) bool {
 	limit := l.ks.listLimit()
 	l.growFor(elem, limit)
 	at, pos, _ := l.find(pivot) // search again: growFor may have converted the list
-	e := packText(elem)
+	e := listpack.Encode(elem)
 	if l.q == nil {
 		if !before {
-			pos = l.small().after(pos)
+			pos = l.small().After(pos)
 		}
 		l.spliceSmall(pos, 0, e)
 		return true
 	}
 	l.q.report(func(c *Cursor) { c.insert(l.q.index(at, pos), before, pivot, elem) })
 	if !before {
-		pos = l.q.packed(at).after(pos)
+		pos = l.q.packed(at).After(pos)
 	}
 	if l.q.log != nil {
 		l.q.log.recordElement(undoInsert, l.q.index(at, pos), nil)
@@ -343,7 +347,7 @@ func (l *List) RemoveAfter(skip, count int, elem []byte) (removed int) {
 		l.q.syncUsage(l.r)
 		return removed
 	}
-	p, removed := l.small().without(back, most, elem)
+	p, removed := withoutMatches(l.small(), back, most, elem)
 	if removed > 0 {
 		l.cutSmall(p)
 	}

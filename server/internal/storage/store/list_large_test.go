@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/listpack"
 	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
@@ -104,7 +105,7 @@ func TestListAdd(t *testing.T) {
 		ks, r := listOf(t, 1, 5, limit)
 		m := &listModel{t: t, ks: ks, r: r, want: []string{"0...."}}
 		for i, n := range []int{1, 0, 3, 1, 2, 4, 5, 6, 100, 2000, 1, 1} {
-			p := NewPacked(nil)
+			p := listpack.New(nil)
 			for j := range n {
 				e := numbered(i*j, 1+i*j%40)
 				if i == 8 && j == 50 {

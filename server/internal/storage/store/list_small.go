@@ -1,9 +1,11 @@
 package store
 
+import "github.com/ringcache/ringcache/internal/listpack"
+
 // extent returns the size and element count of the small form. A missing key counts as an empty listpack.
 func (l *List) extent() (bytes, count int) {
 	if l.it.r == 0 {
-		return packedFrame, 0
+		return listpack.FrameSize, 0
 	}
 	p := l.small()
 	return len(p), p.Len()
@@ -23,7 +25,7 @@ func (l *List) pushSmall(left bool, elems [][]byte, limit listLimit) bool {
 	was, had := l.extent()
 	size, text := 0, 0
 	for _, e := range elems {
-		size += packText(e).total()
+		size += listpack.Encode(e).Size()
 		text += len(e)
 	}
 	if !limit.allows(had+len(elems), was+text) { // like Redis, ignore the encoding overhead here
@@ -33,62 +35,47 @@ func (l *List) pushSmall(left bool, elems [][]byte, limit listLimit) bool {
 	p := l.small()
 	at := was - 1
 	if left {
-		at = packedHeader + size
-		copy(p[at:], p[packedHeader:was])
+		at = listpack.HeaderSize + size
+		copy(p[at:], p[listpack.HeaderSize:was])
 	}
 	for _, elem := range elems {
-		e := packText(elem)
+		e := listpack.Encode(elem)
 		if left {
-			at -= e.total()
-			e.put(p[at:])
+			at -= e.Size()
+			e.Put(p[at:])
 		} else {
-			e.put(p[at:])
-			at += e.total()
+			e.Put(p[at:])
+			at += e.Size()
 		}
 	}
-	p[len(p)-1] = packedEnd
-	putPackedHeader(p, had+len(elems))
+	p[len(p)-1] = listpack.Terminator
+	p.Recount(had + len(elems))
 	return true
 }
 
 // spliceSmall replaces old bytes at pos with an element.
-func (l *List) spliceSmall(pos Pos, old int, e packedElement) {
+func (l *List) spliceSmall(pos Pos, old int, e listpack.Encoded) {
 	n := len(l.small())
-	if grow := e.total() - old; grow > 0 {
+	if grow := e.Size() - old; grow > 0 {
 		l.resizeSmall(n + grow)
-		l.small()[:n:n+grow].splice(pos, old, e)
+		l.small()[:n:n+grow].Splice(pos, old, e)
 	} else {
-		l.cutSmall(l.small().splice(pos, old, e))
+		l.cutSmall(l.small().Splice(pos, old, e))
 	}
 }
 
 // cutSmall truncates the small form after it was shortened in place to p.
 func (l *List) cutSmall(p Packed) { l.resizeSmall(len(p)) }
 
-// Take returns the element at pos as a string or, if str is nil, an integer, and the next position. It is a faster At
-// for loops, because an Element is returned through memory.
-func (p Packed) Take(pos Pos) (str []byte, n int64, after Pos) {
-	b := p[pos:]
-	if c := b[0]; c < packedInt13 && c >= packedStr6 {
-		size := int(c &^ packedStr6)
-		return b[1 : 1+size : 1+size], 0, pos + 2 + Pos(size)
-	}
-	head, data := p.head(pos)
-	after = posAfter(pos, head+data)
-	if n, ok := packedInt(b, head); ok {
-		return nil, n, after
-	}
-	return b[head : head+data : head+data], 0, after
-}
-
-// without removes, in place, the first (with back, the last) most occurrences of elem, and returns how many it removed.
-func (p Packed) without(back bool, most int, elem []byte) (Packed, int) {
+// withoutMatches removes, in place, the first (with back, the last) most occurrences of elem, and returns how many
+// it removed.
+func withoutMatches(p Packed, back bool, most int, elem []byte) (Packed, int) {
 	first, ok := p.Find(p.First(), 0, elem)
 	if !ok {
 		return p, 0
 	}
 	found := 0
-	for pos := first; ok; pos, ok = p.Find(p.after(pos), 0, elem) {
+	for pos := first; ok; pos, ok = p.Find(p.After(pos), 0, elem) {
 		if found++; found == most && !back {
 			break
 		}
@@ -102,7 +89,7 @@ func (p Packed) without(back bool, most int, elem []byte) (Packed, int) {
 	to, from := first, first
 	for gone := 0; gone < removed; {
 		pos, _ := p.Find(from, 0, elem)
-		after := p.after(pos)
+		after := p.After(pos)
 		if skip > 0 {
 			skip--
 			pos = after
@@ -114,6 +101,6 @@ func (p Packed) without(back bool, most int, elem []byte) (Packed, int) {
 	}
 	to += Pos(copy(p[to:], p[from:]))
 	p = p[:to]
-	putPackedHeader(p, n)
+	p.Recount(n)
 	return p, removed
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringcache/ringcache/internal/listpack"
 	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
@@ -27,7 +28,7 @@ func (q *quicklist) auditPool() (inPool int, err error) {
 			if err != nil {
 				return 0, err
 			}
-			if p.Len() != int(c.count) || c.count == 0 || c.elementBytes() != len(p)-packedFrame {
+			if p.Len() != int(c.count) || c.count == 0 || c.elementBytes() != len(p)-listpack.FrameSize {
 				return 0, fmt.Errorf("a chunk of %d elements counts %d", p.Len(), c.count)
 			}
 			in += p.Len()

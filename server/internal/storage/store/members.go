@@ -2,6 +2,9 @@ package store
 
 import (
 	"strconv"
+
+	"github.com/ringcache/ringcache/internal/decimal"
+	"github.com/ringcache/ringcache/internal/listpack"
 )
 
 // Members is a read-only view of a set, valid until its key changes. The encodings are:
@@ -60,7 +63,7 @@ func MembersOf(it Item) Members {
 	case EncHashtable:
 		return Members{enc: enc, large: it.Object().(*largeSet)} //nolint:forcetypeassert // the item holds a set
 	case encOversized:
-		Packed(it.Value()).prefetchMembers(1)
+		prefetchPacked(Packed(it.Value()), 1)
 		return Members{enc: EncListpack, oversized: true, small: it.Value()}
 	default:
 		return Members{enc: enc, small: it.Value()}
@@ -92,13 +95,13 @@ func (m *Members) Len() int {
 func (m *Members) Has(text []byte) bool {
 	switch m.enc {
 	case EncIntset:
-		v, ok := ParseInt(text)
+		v, ok := decimal.ParseInt(text)
 		if ok {
 			_, ok = Intset(m.small).Find(v)
 		}
 		return ok
 	case EncListpack:
-		_, ok := Packed(m.small).Find(packedHeader, 0, text)
+		_, ok := Packed(m.small).Find(listpack.HeaderSize, 0, text)
 		return ok
 	case EncHashtable:
 		return m.large.Find(m.large.Hash(text), text).Exists()
@@ -131,7 +134,7 @@ func (m *Members) Each(fn func(Element) bool) {
 		}
 	case EncListpack:
 		p := Packed(m.small)
-		for pos := p.First(); !p.AtEnd(pos); pos = p.after(pos) {
+		for pos := p.First(); !p.AtEnd(pos); pos = p.After(pos) {
 			if !fn(p.At(pos)) {
 				return
 			}
@@ -181,7 +184,7 @@ const packedStartBytes = 256
 
 // toPacked copies m into a listpack on the heap, with an initial capacity in bytes.
 func (m *Members) toPacked(capacity int) Packed {
-	p := NewPacked(make([]byte, 0, capacity))
+	p := listpack.New(make([]byte, 0, capacity))
 	m.Each(func(e Element) bool {
 		if e.IsInt {
 			p = p.AppendInt(e.Int)
@@ -198,10 +201,10 @@ func (m *Members) packedBytes() int {
 	if m.enc == EncListpack {
 		return len(m.small)
 	}
-	bytes := packedFrame
+	bytes := listpack.FrameSize
 	m.Each(func(e Element) bool {
 		if e.IsInt {
-			bytes += packInt(e.Int).total()
+			bytes += listpack.EncodeInt(e.Int).Size()
 		} else {
 			bytes += packedSize(e.Str)
 		}
@@ -220,7 +223,7 @@ func (t *Thresholds) setForm(text []byte, expected int) Encoding {
 	if t.SetEntries == 0 {
 		expected = 1
 	}
-	if _, isInt := ParseInt(text); isInt && expected <= t.maxInts() {
+	if _, isInt := decimal.ParseInt(text); isInt && expected <= t.maxInts() {
 		return EncIntset
 	}
 	if expected <= t.SetEntries && len(text) <= t.SetValue {

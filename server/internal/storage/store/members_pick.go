@@ -62,7 +62,7 @@ func (ks *Keyspace) RandomMembers(m *Members, n int, fn func(Element) bool) {
 	}
 	p := Packed(m.small) // index the positions once, because each Seek is linear
 	at := make([]uint32, 0, p.Len())
-	for pos := p.First(); !p.AtEnd(pos); pos = p.after(pos) {
+	for pos := p.First(); !p.AtEnd(pos); pos = p.After(pos) {
 		at = append(at, uint32(pos))
 	}
 	for range n {

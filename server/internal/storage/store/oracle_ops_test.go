@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"time"
+
+	"github.com/ringcache/ringcache/internal/decimal"
 )
 
 // operation is one of the oracle's operations, with its relative frequency in each phase.
@@ -115,7 +117,7 @@ func (o *oracle) put(p *modelTable, id int32, it Item, v modelValue) {
 
 // stringOf returns the model value of a string that was set with encoding enc.
 func stringOf(val []byte, enc Encoding, at int64) modelValue {
-	_, isInt := ParseInt(val)
+	_, isInt := decimal.ParseInt(val)
 	switch {
 	case enc == EncInt && isInt:
 	case enc == EncRaw && !isInt, len(val) > EmbstrMax:

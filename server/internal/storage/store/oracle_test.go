@@ -7,6 +7,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/ringcache/ringcache/internal/decimal"
 )
 
 // An oracle runs random operations on a keyspace and on a plain model, and compares them. It is much faster than a
@@ -328,7 +330,7 @@ func (o *oracle) compare(p *modelTable, it Item, id int32) {
 		if it.Len() != len(v.val) || string(it.Value()) != string(v.val) || it.Object() != nil {
 			o.fail("%.100q has %d bytes %.100q, should be %d %.100q", it.Key(), it.Len(), it.Value(), len(v.val), v.val)
 		}
-		want, isInt := ParseInt(v.val)
+		want, isInt := decimal.ParseInt(v.val)
 		if n, ok := it.Int(); ok != (isInt && typ == TypeString) || ok && n != want {
 			o.fail("%.100q holds %.100q, the integer %d %v", it.Key(), v.val, n, ok)
 		}

@@ -3,6 +3,7 @@ package store
 import (
 	"unsafe"
 
+	"github.com/ringcache/ringcache/internal/listpack"
 	"github.com/ringcache/ringcache/internal/prefetch"
 )
 
@@ -30,18 +31,18 @@ func staysPacked(members, maxEntries, bytes int) bool {
 	return members <= maxEntries && bytes <= maxOversized && members*bytes <= maxOversizedCost
 }
 
-// prefetchMembers prefetches where the members of an oversized listpack would begin if all were equally long. Otherwise
+// prefetchPacked prefetches where the members of an oversized listpack would begin if all were equally long. Otherwise
 // each step of a lookup would wait for the cache miss of the one before.
-func (p Packed) prefetchMembers(elementsPerMember int) {
+func prefetchPacked(p Packed, elementsPerMember int) {
 	const cacheLine = 64
-	step := max(cacheLine, len(p)*elementsPerMember/max(p.count(), 1))
-	for i := packedHeader + step; i < len(p); i += step {
+	step := max(cacheLine, len(p)*elementsPerMember/max(p.Count(), 1))
+	for i := listpack.HeaderSize + step; i < len(p); i += step {
 		prefetch.Line(unsafe.Pointer(&p[i]))
 	}
 }
 
 // packedSize returns the size of text as an element of a listpack.
-func packedSize(text []byte) int { return packText(text).total() }
+func packedSize(text []byte) int { return listpack.Encode(text).Size() }
 
 // packedKind returns the kind byte for packed bytes of type t whose encoding is reported as enc.
 func packedKind(t Type, enc Encoding) uint8 {

@@ -1,9 +1,11 @@
 package store
 
+import "github.com/ringcache/ringcache/internal/listpack"
+
 // packedSpareDivisor gives a growing packed collection 1/64 of extra capacity, on top of what its size class adds.
 const packedSpareDivisor = 64
 
-var emptyPacked = [...]byte{packedFrame, 0, 0, 0, 0, 0, packedEnd}
+var emptyPacked = [...]byte{listpack.FrameSize, 0, 0, 0, 0, 0, listpack.Terminator}
 
 // batch describes what a command is about to add to a missing key. The new collection then starts in its final form
 // and block, instead of moving for each member. The zero value means unknown.
@@ -14,7 +16,7 @@ type batch struct {
 
 // batchOf returns the batch of a command whose members each have perMember of the arguments.
 func batchOf(args [][]byte, perMember int) batch {
-	b := batch{members: len(args) / perMember, bytes: packedFrame}
+	b := batch{members: len(args) / perMember, bytes: listpack.FrameSize}
 	for _, text := range args {
 		b.bytes += packedSize(text)
 	}

@@ -1,8 +1,9 @@
 package store
 
 import (
-	"encoding/binary"
 	"math"
+
+	"github.com/ringcache/ringcache/internal/listpack"
 )
 
 // listLimit is how much a chunk may hold, by list-max-listpack-size.
@@ -41,22 +42,13 @@ func (l listLimit) half() listLimit {
 	return l
 }
 
-// putPackedHeader writes the header of b, a complete Packed of n elements.
-func putPackedHeader(b []byte, n int) {
-	binary.LittleEndian.PutUint32(b, uint32(len(b)))
-	binary.LittleEndian.PutUint16(b[4:], uint16(min(n, packedUncounted)))
-}
-
 // chunkSpareDivisor gives a growing chunk 1/8 of extra capacity, on top of what its size class adds.
 const chunkSpareDivisor = 8
-
-// packedFrame is the size of an empty Packed.
-const packedFrame = packedHeader + 1
 
 // bytes returns the size of the chunk's Packed, without headroom.
 func (c *chunk) bytes() int { return int(c.n - c.headroom) }
 
-func (c *chunk) elementBytes() int { return max(0, c.bytes()-packedFrame) }
+func (c *chunk) elementBytes() int { return max(0, c.bytes()-listpack.FrameSize) }
 
 func (c *chunk) packed(m *allocator) Packed { return c.data(m)[c.headroom:] }
 
@@ -68,7 +60,7 @@ func (c *chunk) growFront(m *allocator, size, most int) Packed {
 	n := c.bytes()
 	if !c.pooled(n + size) {
 		p := c.growBack(m, size, most)[:n+size]
-		copy(p[packedHeader+size:], p[packedHeader:n])
+		copy(p[listpack.HeaderSize+size:], p[listpack.HeaderSize:n])
 		return p
 	}
 	if int(c.headroom) < size {
@@ -149,9 +141,9 @@ func (c *chunk) shrinkToFit(m *allocator) {
 
 // fill initializes an empty chunk with count listpack-encoded elements.
 func (c *chunk) fill(m *allocator, elements []byte, count int) {
-	c.span = newSpan(m, packedFrame+len(elements), 0)
+	c.span = newSpan(m, listpack.FrameSize+len(elements), 0)
 	p := c.data(m)
-	copy(p[packedHeader:], elements)
-	p[len(p)-1] = packedEnd
-	putPackedHeader(p, count)
+	copy(p[listpack.HeaderSize:], elements)
+	p[len(p)-1] = listpack.Terminator
+	Packed(p).Recount(count)
 }

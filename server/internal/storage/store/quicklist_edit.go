@@ -1,7 +1,9 @@
 package store
 
-func (q *quicklist) push(left bool, e packedElement, limit listLimit) {
-	size := e.total()
+import "github.com/ringcache/ringcache/internal/listpack"
+
+func (q *quicklist) push(left bool, e listpack.Encoded, limit listLimit) {
+	size := e.Size()
 	at := chunkPos{}
 	if q.n > 0 {
 		at = q.end(left)
@@ -18,25 +20,25 @@ func (q *quicklist) push(left bool, e packedElement, limit listLimit) {
 }
 
 // put adds an element at the start or the end of a chunk.
-func (q *quicklist) put(at chunkPos, left bool, e packedElement, limit listLimit) {
-	c, size := q.chunk(at), e.total()
+func (q *quicklist) put(at chunkPos, left bool, e listpack.Encoded, limit listLimit) {
+	c, size := q.chunk(at), e.Size()
 	if left {
 		p := c.growFront(&q.allocator, size, limit.bytes)
-		e.put(p[packedHeader:])
-		putPackedHeader(p, int(c.count)+1)
+		e.Put(p[listpack.HeaderSize:])
+		p.Recount(int(c.count) + 1)
 	} else {
 		p := c.growBack(&q.allocator, size, limit.bytes)
-		p.splice(p.end(), 0, e)
+		p.Splice(p.End(), 0, e)
 	}
 	q.addCounts(at, 1, size)
 }
 
 // newChunk inserts a chunk that holds only e.
-func (q *quicklist) newChunk(at chunkPos, e packedElement) {
+func (q *quicklist) newChunk(at chunkPos, e listpack.Encoded) {
 	at = q.insertChunk(at)
-	c, size := q.chunk(at), e.total()
-	c.span = newSpan(&q.allocator, packedFrame+size, 0)
-	NewPacked(c.data(&q.allocator)[:0:packedFrame+size]).splice(packedHeader, 0, e)
+	c, size := q.chunk(at), e.Size()
+	c.span = newSpan(&q.allocator, listpack.FrameSize+size, 0)
+	listpack.New(c.data(&q.allocator)[:0:listpack.FrameSize+size]).Splice(listpack.HeaderSize, 0, e)
 	q.addCounts(at, 1, size)
 }
 
@@ -55,15 +57,14 @@ func (q *quicklist) add(elements []byte, count int, limit listLimit) {
 		q.chunk(at).shrinkToFit(&q.allocator)
 		at.chunk++
 	}
-	if count == 1 || limit.allows(count, packedFrame+len(elements)) {
+	if count == 1 || limit.allows(count, listpack.FrameSize+len(elements)) {
 		at = q.insertChunk(at)
 		q.chunk(at).fill(&q.allocator, elements, count)
 		q.addCounts(at, count, len(elements))
 		return
 	}
 	for ; count > 0; count-- {
-		head, data := packedHead(elements)
-		n := int(posAfter(0, head+data))
+		n := Packed(elements).After(0)
 		q.add(elements[:n], 1, limit)
 		elements = elements[n:]
 	}
@@ -75,8 +76,8 @@ func (q *quicklist) join(at chunkPos, elements []byte, count int, limit listLimi
 	p := c.growBack(&q.allocator, len(elements), limit.bytes)
 	n := len(p) - 1
 	p = p[:len(p)+len(elements)]
-	p[n+copy(p[n:], elements)] = packedEnd
-	putPackedHeader(p, int(c.count)+count)
+	p[n+copy(p[n:], elements)] = listpack.Terminator
+	p.Recount(int(c.count) + count)
 	q.addCounts(at, count, len(elements))
 }
 
@@ -99,8 +100,8 @@ func (q *quicklist) cut(left bool, n int) {
 		switch {
 		case left && c.large == 0:
 			pos, _ := p.Seek(n)
-			c.headroom += uint32(pos - packedHeader)
-			putPackedHeader(c.packed(&q.allocator), int(c.count)-n)
+			c.headroom += uint32(pos - listpack.HeaderSize)
+			c.packed(&q.allocator).Recount(int(c.count) - n)
 			c.shrinkIfSparse(&q.allocator)
 		case left:
 			c.truncate(&q.allocator, p.Delete(p.First(), n))
@@ -160,12 +161,12 @@ func (q *quicklist) cutGroups(left bool, n int) (cut int) {
 }
 
 // insert adds an element at pos of a chunk, which may be the chunk's end.
-func (q *quicklist) insert(at chunkPos, pos Pos, e packedElement, limit listLimit) {
-	c, size := q.chunk(at), e.total()
+func (q *quicklist) insert(at chunkPos, pos Pos, e listpack.Encoded, limit listLimit) {
+	c, size := q.chunk(at), e.Size()
 	p := c.packed(&q.allocator)
 	switch {
 	case limit.allows(int(c.count)+1, c.bytes()+size):
-		c.growBack(&q.allocator, size, limit.bytes).splice(pos, 0, e)
+		c.growBack(&q.allocator, size, limit.bytes).Splice(pos, 0, e)
 		q.addCounts(at, 1, size)
 	case pos == p.First():
 		if before, ok := q.prev(at); ok && q.fitsChunk(before, size, limit) {
@@ -190,38 +191,38 @@ func (q *quicklist) fitsChunk(at chunkPos, size int, limit listLimit) bool {
 }
 
 // split divides a chunk at the interior position pos, and inserts e there: into the smaller half, if it fits.
-func (q *quicklist) split(at chunkPos, pos Pos, e packedElement, limit listLimit) {
+func (q *quicklist) split(at chunkPos, pos Pos, e listpack.Encoded, limit listLimit) {
 	right := q.insertChunk(chunkPos{at.group, at.chunk + 1})
 	at, _ = q.prev(right) // the chunk's group may have been split
 	c := q.chunk(at)
 	p := c.packed(&q.allocator)
 	left := 0
-	for i := p.First(); i < pos; i = p.after(i) {
+	for i := p.First(); i < pos; i = p.After(i) {
 		left++
 	}
 	count, size := int(c.count)-left, len(p)-1-int(pos)
 	q.chunk(right).fill(&q.allocator, p[pos:len(p)-1], count)
 	q.addCounts(right, count, size)
-	p[pos] = packedEnd
-	putPackedHeader(p[:pos+1], left)
+	p[pos] = listpack.Terminator
+	p[:pos+1].Recount(left)
 	c.truncate(&q.allocator, p[:pos+1])
 	q.addCounts(at, -count, -size)
 	toRight := q.chunk(right).bytes() < c.bytes()
 	switch {
-	case toRight && q.fitsChunk(right, e.total(), limit):
+	case toRight && q.fitsChunk(right, e.Size(), limit):
 		q.put(right, true, e, limit)
-	case !toRight && q.fitsChunk(at, e.total(), limit):
+	case !toRight && q.fitsChunk(at, e.Size(), limit):
 		q.put(at, false, e, limit)
 	default:
 		q.newChunk(right, e)
 	}
 }
 
-func (q *quicklist) replace(at chunkPos, pos Pos, e packedElement, limit listLimit) {
+func (q *quicklist) replace(at chunkPos, pos Pos, e listpack.Encoded, limit listLimit) {
 	c := q.chunk(at)
 	p := c.packed(&q.allocator)
-	old := int(p.after(pos) - pos)
-	grow := e.total() - old
+	old := int(p.After(pos) - pos)
+	grow := e.Size() - old
 	if c.count > 1 && !limit.allows(int(c.count), c.bytes()+grow) {
 		c.truncate(&q.allocator, p.Delete(pos, 1))
 		q.addCounts(at, -1, -old)
@@ -229,9 +230,9 @@ func (q *quicklist) replace(at chunkPos, pos Pos, e packedElement, limit listLim
 		return
 	}
 	if grow > 0 {
-		c.growBack(&q.allocator, grow, max(limit.bytes, c.bytes()+grow)).splice(pos, old, e)
+		c.growBack(&q.allocator, grow, max(limit.bytes, c.bytes()+grow)).Splice(pos, old, e)
 	} else {
-		c.truncate(&q.allocator, p.splice(pos, old, e))
+		c.truncate(&q.allocator, p.Splice(pos, old, e))
 	}
 	q.addCounts(at, 0, grow)
 }
@@ -240,7 +241,7 @@ func (q *quicklist) replace(at chunkPos, pos Pos, e packedElement, limit listLim
 func (q *quicklist) removeFrom(at chunkPos, back bool, most int, elem []byte) (removed int) {
 	c := q.chunk(at)
 	was := c.bytes()
-	p, removed := c.packed(&q.allocator).without(back, most, elem)
+	p, removed := withoutMatches(c.packed(&q.allocator), back, most, elem)
 	if removed == 0 {
 		return 0
 	}
@@ -260,7 +261,7 @@ func (q *quicklist) merge(at chunkPos, limit listLimit) bool {
 		return false
 	}
 	p := b.packed(&q.allocator)
-	q.join(at, p[packedHeader:len(p)-1], int(b.count), limit)
+	q.join(at, p[listpack.HeaderSize:len(p)-1], int(b.count), limit)
 	q.removeChunk(after)
 	return true
 }

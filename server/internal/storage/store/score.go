@@ -8,6 +8,7 @@ import (
 	"unsafe"
 
 	"github.com/ringcache/ringcache/internal/decimal"
+	"github.com/ringcache/ringcache/internal/listpack"
 )
 
 // ParseScore parses a score as Redis does with strtod: decimal, hexadecimal, or "inf" and "infinity" in any case. It
@@ -108,15 +109,15 @@ const binaryScoreMark, binaryScoreLen = 0, 1 + scoreLen
 
 // packScore encodes a score, using text as the buffer for a non-integer. An oversized listpack stands for a skiplist,
 // so it keeps the sign of -0, and is not slowed down by decimal text.
-func packScore(text *[maxScoreText]byte, f float64, oversized bool) packedElement {
+func packScore(text *[maxScoreText]byte, f float64, oversized bool) listpack.Encoded {
 	n, isInt := scoreInt(f)
 	switch negativeZero := f == 0 && math.Signbit(f); {
 	case oversized && (!isInt || negativeZero):
-		return packText(binary.LittleEndian.AppendUint64(append(text[:0], binaryScoreMark), math.Float64bits(f)))
+		return listpack.Encode(binary.LittleEndian.AppendUint64(append(text[:0], binaryScoreMark), math.Float64bits(f)))
 	case isInt:
-		return packInt(n)
+		return listpack.EncodeInt(n)
 	}
-	return packText(appendScore(text[:0], f))
+	return listpack.Encode(appendScore(text[:0], f))
 }
 
 // scoreOf decodes an integer or decimal score in a packed sorted set. The element was validated when it was stored.

@@ -3,6 +3,8 @@ package store
 import (
 	"bytes"
 	"slices"
+
+	"github.com/ringcache/ringcache/internal/listpack"
 )
 
 // Scores is a read-only view of a sorted set, ordered by score and then bytewise by name. It is valid until its key
@@ -27,7 +29,7 @@ func ScoresOf(it Item) Scores {
 	}
 	s := Scores{small: it.Value(), oversized: enc == encOversized}
 	if s.oversized {
-		s.small.prefetchMembers(2)
+		prefetchPacked(s.small, 2)
 	}
 	return s
 }
@@ -51,8 +53,8 @@ func (s *Scores) Score(member []byte) (float64, bool) {
 			return entryScore(it.e), true
 		}
 	case s.small != nil:
-		if pos, ok := s.small.Find(packedHeader, 1, member); ok {
-			return s.small.scoreAfter(pos), true
+		if pos, ok := s.small.Find(listpack.HeaderSize, 1, member); ok {
+			return scoreAfter(s.small, pos), true
 		}
 	}
 	return 0, false
@@ -76,23 +78,23 @@ func (s *Scores) Rank(member []byte) (rank int, score float64, ok bool) {
 			return s.large.seekMember(it, &path), entryScore(it.e), true
 		}
 	case s.small != nil:
-		if pos, ok := s.small.Find(packedHeader, 1, member); ok {
-			for at := s.small.First(); at != pos; at = s.small.after(s.small.after(at)) {
+		if pos, ok := s.small.Find(listpack.HeaderSize, 1, member); ok {
+			for at := s.small.First(); at != pos; at = s.small.After(s.small.After(at)) {
 				rank++
 			}
-			return rank, s.small.scoreAfter(pos), true
+			return rank, scoreAfter(s.small, pos), true
 		}
 	}
 	return 0, 0, false
 }
 
 // scoreAfter returns the score of the member at pos.
-func (p Packed) scoreAfter(pos Pos) float64 {
-	pos = p.after(pos)
-	if p[pos] == packedStr6|binaryScoreLen && p[pos+1] == binaryScoreMark {
+func scoreAfter(p Packed, pos Pos) float64 {
+	pos = p.After(pos)
+	if p.HasShortString(pos, binaryScoreLen) && p[pos+1] == binaryScoreMark {
 		return scoreIn(p[pos+2:])
 	}
-	if n, ok := packedInt(p[pos:], int(shortSizes[p[pos]])-1); ok {
+	if n, ok := p.TryInt(pos); ok {
 		return float64(n)
 	}
 	return scoreOf(p.At(pos))
@@ -120,11 +122,11 @@ func (s *Scores) ByScore(r *ScoreRange) (rank, n int) {
 	if s.small == nil {
 		return 0, 0
 	}
-	first, rank := s.search(func(pos Pos) bool { return low.beforeScore(s.small.scoreAfter(pos)) })
-	if s.small.AtEnd(first) || !high.beforeScore(s.small.scoreAfter(first)) {
+	first, rank := s.search(func(pos Pos) bool { return low.beforeScore(scoreAfter(s.small, pos)) })
+	if s.small.AtEnd(first) || !high.beforeScore(scoreAfter(s.small, first)) {
 		return rank, 0
 	}
-	_, end := s.search(func(pos Pos) bool { return high.beforeScore(s.small.scoreAfter(pos)) })
+	_, end := s.search(func(pos Pos) bool { return high.beforeScore(scoreAfter(s.small, pos)) })
 	return rank, max(0, end-rank)
 }
 
@@ -211,7 +213,7 @@ func (s *Scores) byLexSmall(r *LexRange, reverse bool, offset int) (rank, n int)
 	for _, end := range []bool{false, true} { // check the first and last members for any overlap
 		it := s.Range(0, size, end)
 		e, ok := it.NextMember()
-		if !ok || !end && !r.Max.atMost(e.text(&digits)) || end && !r.Min.atLeast(e.text(&digits)) {
+		if !ok || !end && !r.Max.atMost(e.Text(&digits)) || end && !r.Min.atLeast(e.Text(&digits)) {
 			return 0, 0
 		}
 	}
@@ -225,7 +227,7 @@ func (s *Scores) byLexSmall(r *LexRange, reverse bool, offset int) (rank, n int)
 		if !ok {
 			break
 		}
-		name := e.text(&digits)
+		name := e.Text(&digits)
 		if !begun && !enter(name) {
 			skipped++
 			continue
@@ -296,7 +298,7 @@ func (it *ScoreIter) Next() (e Element, score float64, ok bool) {
 	if it.s.large != nil {
 		score = it.leaf.score(it.path[0].i)
 	} else {
-		score = it.s.small.scoreAfter(it.pos)
+		score = scoreAfter(it.s.small, it.pos)
 	}
 	e, ok = it.NextMember()
 	return e, score, ok
@@ -323,7 +325,7 @@ func (it *ScoreIter) NextMember() (e Element, ok bool) {
 	p := it.s.small
 	e = p.At(it.pos)
 	if it.step > 0 {
-		it.pos = p.after(p.after(it.pos))
+		it.pos = p.After(p.After(it.pos))
 	} else if it.left > 0 {
 		it.pos, _ = p.Prev(it.pos)
 		it.pos, _ = p.Prev(it.pos)
@@ -360,9 +362,9 @@ func CompareScored(a, b Scored) int {
 	return bytes.Compare(a.Member, b.Member)
 }
 
-func (e Element) compare(text []byte) int {
+func compareElement(e Element, text []byte) int {
 	var digits [maxIntLen]byte
-	return bytes.Compare(e.text(&digits), text)
+	return bytes.Compare(e.Text(&digits), text)
 }
 
 // Mixed reports whether a set in the large encoding has unequal scores, so that ByLex depends on how it is stored.

@@ -1,6 +1,11 @@
 package store
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/ringcache/ringcache/internal/decimal"
+	"github.com/ringcache/ringcache/internal/listpack"
+)
 
 // Set is a mutable handle to a set key. It is valid under the slot's latch, until the key is changed by other means.
 // Small sets are edited in place. A caller that removes the last member must delete the key.
@@ -57,16 +62,16 @@ func (s *Set) Add(text []byte) (added bool) {
 }
 
 func (s *Set) create(text []byte) {
-	t, size := s.ks.Thresholds(), packedFrame+packedSize(text)
+	t, size := s.ks.Thresholds(), listpack.FrameSize+packedSize(text)
 	switch enc := t.setForm(text, max(s.batch.members, 1)); {
 	case enc == EncIntset:
 		var buf [intsetHeader + 8]byte
-		v, _ := ParseInt(text)
+		v, _ := decimal.ParseInt(text)
 		ints, _ := newIntset(buf[:0]).Add(v)
 		s.pack(enc, ints)
 	case enc == EncListpack || s.batch.staysPacked(t.SetEntries, size):
 		s.it = s.ks.createPacked(s.r, TypeSet, enc, size, s.batch, s.now)
-		Packed(s.it.e.stored()[:packedFrame]).Append(text)
+		Packed(s.it.e.stored()[:listpack.FrameSize]).Append(text)
 		s.Members = MembersOf(s.it)
 	default:
 		l := s.ks.newLargeSet(s.r.Slot)
@@ -99,7 +104,7 @@ func (s *Set) setLarge(l *largeSet) {
 
 func (s *Set) addToInts(text []byte) (added bool) {
 	ints, t := Intset(s.small), s.ks.Thresholds()
-	v, isInt := ParseInt(text)
+	v, isInt := decimal.ParseInt(text)
 	switch {
 	case isInt:
 		i, found := ints.Find(v)
@@ -150,7 +155,7 @@ func (s *Set) addToPacked(text []byte) (added bool) {
 func (s *Set) Remove(text []byte) (removed bool) {
 	switch s.enc {
 	case EncIntset:
-		v, isInt := ParseInt(text)
+		v, isInt := decimal.ParseInt(text)
 		if !isInt {
 			return false
 		}
@@ -205,7 +210,7 @@ func (ks *Keyspace) BuildSet(slot uint16, form Encoding) SetBuilder {
 	case EncIntset:
 		b.small = newIntset(nil)
 	case EncListpack:
-		b.small = NewPacked(make([]byte, 0, packedStartBytes))
+		b.small = listpack.New(make([]byte, 0, packedStartBytes))
 	default:
 		b.large = ks.newLargeSet(slot)
 	}
@@ -225,7 +230,7 @@ func (b *SetBuilder) Reserve(n int) {
 func (b *SetBuilder) Add(e Element) (added bool) {
 	t := b.ks.Thresholds()
 	if !e.IsInt {
-		e.Int, e.IsInt = ParseInt(e.Str)
+		e.Int, e.IsInt = decimal.ParseInt(e.Str)
 		if !e.IsInt {
 			b.texts++
 		}
@@ -244,7 +249,7 @@ func (b *SetBuilder) Add(e Element) (added bool) {
 			return added
 		}
 	}
-	text := e.text(&b.digits)
+	text := e.Text(&b.digits)
 	if b.enc == EncListpack {
 		p := Packed(b.small)
 		if _, found := p.Find(p.First(), 0, text); found {
@@ -259,22 +264,14 @@ func (b *SetBuilder) Add(e Element) (added bool) {
 	return b.large.put(text)
 }
 
-// text returns the element as a string, formatting an integer into digits.
-func (e Element) text(digits *[maxIntLen]byte) []byte {
-	if e.Str != nil {
-		return e.Str
-	}
-	return e.Append(digits[:0])
-}
-
 // Remove removes a member, and reports whether it existed.
 func (b *SetBuilder) Remove(e Element) (removed bool) {
 	if b.enc == EncHashtable {
-		return b.large.drop(e.text(&b.digits))
+		return b.large.drop(e.Text(&b.digits))
 	}
 	if b.enc == EncIntset {
 		if !e.IsInt {
-			e.Int, e.IsInt = ParseInt(e.Str)
+			e.Int, e.IsInt = decimal.ParseInt(e.Str)
 		}
 		i, found := Intset(b.small).Find(e.Int)
 		if found = found && e.IsInt; found {
@@ -283,7 +280,7 @@ func (b *SetBuilder) Remove(e Element) (removed bool) {
 		return found
 	}
 	p := Packed(b.small)
-	pos, found := p.Find(p.First(), 0, e.text(&b.digits))
+	pos, found := p.Find(p.First(), 0, e.Text(&b.digits))
 	if found {
 		b.small = p.Delete(pos, 1)
 	}
@@ -311,7 +308,7 @@ func (b *SetBuilder) ToInts() {
 	ints := make([]int64, 0, n)
 	b.Each(func(e Element) bool {
 		if !e.IsInt {
-			e.Int, _ = ParseInt(e.Str)
+			e.Int, _ = decimal.ParseInt(e.Str)
 		}
 		ints = append(ints, e.Int)
 		return true
@@ -332,7 +329,7 @@ func (b *SetBuilder) Store(r Ref, it Item, at, now int64) Item {
 		return b.ks.SetPacked(r, it, TypeSet, b.enc, b.small, at, now)
 	}
 	// The first test spares a large set the walk over its members.
-	if n, most := b.Len(), b.ks.Thresholds().SetEntries; staysPacked(n, most, n*packedMinimum) {
+	if n, most := b.Len(), b.ks.Thresholds().SetEntries; staysPacked(n, most, n*listpack.MinElementSize) {
 		if bytes := b.packedBytes(); staysPacked(n, most, bytes) {
 			p := b.toPacked(bytes)
 			b.Drop()

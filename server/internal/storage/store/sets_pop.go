@@ -1,5 +1,7 @@
 package store
 
+import "github.com/ringcache/ringcache/internal/listpack"
+
 // popRatio is the ratio of popped to remaining members from which it is cheaper to rebuild the set. As in Redis,
 // rebuilding resets the encoding.
 const popRatio = 5
@@ -70,16 +72,16 @@ func (s *Set) popPacked(n int, fn func(Element)) {
 	}
 	p := Packed(s.small)
 	to := p.First()
-	for pos, end := p.First(), p.end(); pos != end; {
-		next := p.after(pos)
+	for pos, end := p.First(), p.End(); pos != end; {
+		next := p.After(pos)
 		if !popped(p.At(pos)) {
 			to += Pos(copy(p[to:], p[pos:next]))
 		}
 		pos = next
 	}
-	p[to] = packedEnd
+	p[to] = listpack.Terminator
 	p = p[:to+1]
-	p.recount(stays)
+	p.Recount(stays)
 	s.shrink(p)
 }
 

@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"slices"
 	"unsafe"
+
+	"github.com/ringcache/ringcache/internal/listpack"
 )
 
 // Stream is a Redis stream: consumer groups, and a sorted directory of nodes of about a hundred entries each. Node
@@ -109,8 +111,8 @@ func (s *Stream) Append(id StreamID, pairs [][]byte, buf []byte) []byte {
 		size += len(p)
 	}
 	limit := s.ks.Thresholds().StreamBytes
-	if limit <= 0 || limit > PackedMax {
-		limit = PackedMax
+	if limit <= 0 || limit > listpack.MaxSize {
+		limit = listpack.MaxSize
 	}
 	for i := len(s.nodes) - 1; i >= 0 && id.Less(s.nodes[i].id); i-- {
 		s.dropNodes(i, i+1) // XSETID went back before this node, which holds only tombstones
@@ -156,28 +158,28 @@ func (s *Stream) extend(n *streamNode, id StreamID, pairs [][]byte, buf []byte, 
 		s.log.recordNode(s, n)
 	}
 	p := Packed(n.data.data(&s.allocator))
-	h := p.nodeHead()
+	h := readNodeHead(p)
 	delta := StreamID{id.Ms - n.id.Ms, id.Seq - n.id.Seq}
-	buf, elements := appendEntry(buf, delta, pairs, p.sameFields(&h, pairs))
-	elements += p.count() // recount caps the sum, so packedUncounted is preserved
+	buf, elements := appendEntry(buf, delta, pairs, sameFields(p, &h, pairs))
+	elements += p.Count() // Recount caps the sum, so an unknown count stays unknown
 	was := len(p)
 	size := was + len(buf)
 	p = Packed(n.data.resize(&s.allocator, size, min(size/2, max(0, limit-size))))
 	copy(p[was-1:], buf)
-	p[size-1] = packedEnd
-	p.recount(elements)
+	p[size-1] = listpack.Terminator
+	p.Recount(elements)
 	n.live++
 	n.total++
-	s.setNodeInt(n, packedHeader, int64(n.live))
+	s.setNodeInt(n, listpack.HeaderSize, int64(n.live))
 	return buf
 }
 
 // setNodeInt replaces the integer at pos, and returns how far the following bytes shifted.
 func (s *Stream) setNodeInt(n *streamNode, pos Pos, v int64) (moved int) {
 	p := Packed(n.data.data(&s.allocator))
-	e := packInt(v)
-	next := int(p.after(pos))
-	moved = int(pos) + e.total() - next
+	e := listpack.EncodeInt(v)
+	next := int(p.After(pos))
+	moved = int(pos) + e.Size() - next
 	if moved != 0 {
 		was := len(p)
 		if moved > 0 {
@@ -189,15 +191,15 @@ func (s *Stream) setNodeInt(n *streamNode, pos Pos, v int64) (moved int) {
 		}
 		binary.LittleEndian.PutUint32(p, uint32(len(p)))
 	}
-	e.put(p[pos:])
+	e.Put(p[pos:])
 	return moved
 }
 
 // setCounts writes the live and deleted counts into a node's master entry.
 func (s *Stream) setCounts(n *streamNode) {
-	s.setNodeInt(n, packedHeader, int64(n.live))
+	s.setNodeInt(n, listpack.HeaderSize, int64(n.live))
 	p := Packed(n.data.data(&s.allocator))
-	s.setNodeInt(n, p.after(packedHeader), int64(n.total-n.live))
+	s.setNodeInt(n, p.After(listpack.HeaderSize), int64(n.total-n.live))
 }
 
 func (s *Stream) push(n streamNode) {

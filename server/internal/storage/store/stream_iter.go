@@ -72,7 +72,7 @@ func (it *StreamIter) Next() bool {
 func (it *StreamIter) skip() bool {
 	it.pos = it.value
 	for ; it.left > 0; it.left-- {
-		it.pos = it.p.after(it.pos)
+		it.pos = it.p.After(it.pos)
 	}
 	return it.p.AtEnd(it.pos)
 }
@@ -84,11 +84,11 @@ func (it *StreamIter) prev() bool {
 				return false
 			}
 			it.enter()
-			if it.pos = it.p.end(); it.pos == it.head.entries {
+			if it.pos = it.p.End(); it.pos == it.head.entries {
 				continue
 			}
 		}
-		it.pos = it.p.entryBefore(it.pos)
+		it.pos = streamEntryBefore(it.p, it.pos)
 		it.read(it.pos)
 		if it.entry.flags&entryDeleted == 0 && !it.hi.Less(it.entry.id) {
 			return !it.entry.id.Less(it.lo)
@@ -98,7 +98,7 @@ func (it *StreamIter) prev() bool {
 
 func (it *StreamIter) enter() {
 	it.p = it.s.packed(it.node)
-	it.head = it.p.nodeHead()
+	it.head = readNodeHead(it.p)
 }
 
 // prefetchNode fetches the start of a node whose first entries are about to be skipped. The length of each entry leads
@@ -112,7 +112,7 @@ func (it *StreamIter) prefetchNode() {
 
 func (it *StreamIter) read(pos Pos) {
 	it.flagsAt = pos
-	it.entry = it.p.entryAt(pos, &it.head, it.s.nodes[it.node].id)
+	it.entry = streamEntryAt(it.p, pos, &it.head, it.s.nodes[it.node].id)
 	it.value, it.field = it.entry.values, 0
 	if it.entry.flags&entrySame != 0 {
 		it.field = it.head.fieldAt
@@ -123,14 +123,14 @@ func (it *StreamIter) read(pos Pos) {
 func (it *StreamIter) Pair() (field, value Element) {
 	if it.entry.flags&entrySame != 0 {
 		field = it.p.At(it.field)
-		it.field = it.p.after(it.field)
+		it.field = it.p.After(it.field)
 		it.left--
 	} else {
 		field = it.p.At(it.value)
-		it.value = it.p.after(it.value)
+		it.value = it.p.After(it.value)
 		it.left -= 2
 	}
 	value = it.p.At(it.value)
-	it.value = it.p.after(it.value)
+	it.value = it.p.After(it.value)
 	return field, value
 }

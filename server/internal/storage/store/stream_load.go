@@ -163,7 +163,7 @@ func (r *nodeReader) int() int64 {
 	}
 	e := r.p.At(r.pos)
 	r.bad = !e.IsInt
-	r.pos = r.p.after(r.pos)
+	r.pos = r.p.After(r.pos)
 	return e.Int
 }
 
@@ -172,7 +172,7 @@ func (r *nodeReader) skip(n int) {
 		if r.bad = r.bad || r.p.AtEnd(r.pos); r.bad {
 			return
 		}
-		r.pos = r.p.after(r.pos)
+		r.pos = r.p.After(r.pos)
 	}
 }
 
@@ -274,9 +274,9 @@ func (d *StreamData) appendEntries(s *Stream) {
 	var buf []byte
 	for i := range d.Nodes {
 		p := Packed(d.Nodes[i].Data)
-		h := p.nodeHead()
+		h := readNodeHead(p)
 		for pos := h.entries; !p.AtEnd(pos); {
-			e := p.entryAt(pos, &h, d.Nodes[i].ID)
+			e := streamEntryAt(p, pos, &h, d.Nodes[i].ID)
 			if e.flags&entryDeleted == 0 {
 				it := StreamIter{p: p, head: h, entry: e, value: e.values, field: h.fieldAt}
 				pairs = pairs[:0]
@@ -286,7 +286,7 @@ func (d *StreamData) appendEntries(s *Stream) {
 				}
 				buf = s.Append(e.id, pairs, buf)
 			}
-			pos = p.entryEnd(&e)
+			pos = streamEntryEnd(p, &e)
 		}
 	}
 }

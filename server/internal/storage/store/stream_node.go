@@ -1,5 +1,7 @@
 package store
 
+import "github.com/ringcache/ringcache/internal/listpack"
+
 // A stream node is a Packed in Redis's format. Entry IDs are deltas from the node's ID, which is its first entry's.
 //
 //	count | deleted | number of fields | field ... field | 0     the master entry
@@ -21,30 +23,23 @@ type streamNode struct {
 	total uint32 // entries including tombstones
 }
 
-// nodeHead is the parsed master entry of a node.
+// readNodeHead is the parsed master entry of a node.
 type nodeHead struct {
 	fields  int
 	fieldAt Pos
 	entries Pos // position of the first entry after the master entry
 }
 
-func (p Packed) intAt(pos Pos) int64 {
-	if c := p[pos]; c < packedStr6 {
-		return int64(c)
-	}
-	return p.At(pos).Int
-}
-
-// nodeHead reads the master entry.
-func (p Packed) nodeHead() (h nodeHead) {
-	pos := p.after(p.after(packedHeader))
-	h.fields = int(p.intAt(pos))
-	h.fieldAt = p.after(pos)
+// readNodeHead reads the master entry.
+func readNodeHead(p Packed) (h nodeHead) {
+	pos := p.After(p.After(listpack.HeaderSize))
+	h.fields = int(p.IntAt(pos))
+	h.fieldAt = p.After(pos)
 	pos = h.fieldAt
 	for range h.fields {
-		pos = p.after(pos)
+		pos = p.After(pos)
 	}
-	h.entries = p.after(pos)
+	h.entries = p.After(pos)
 	return h
 }
 
@@ -57,53 +52,40 @@ type streamEntry struct {
 	elements int // elements from values on, excluding the trailing count
 }
 
-// entryAt parses the header of the entry at pos. master is the node's ID.
-func (p Packed) entryAt(pos Pos, h *nodeHead, master StreamID) (e streamEntry) {
-	e.flags = p.intAt(pos)
-	pos = p.after(pos)
-	e.id.Ms = master.Ms + uint64(p.intAt(pos)) // ID deltas may wrap around, as in Redis
-	pos = p.after(pos)
-	e.id.Seq = master.Seq + uint64(p.intAt(pos))
-	pos = p.after(pos)
+// streamEntryAt parses the header of the entry at pos. master is the node's ID.
+func streamEntryAt(p Packed, pos Pos, h *nodeHead, master StreamID) (e streamEntry) {
+	e.flags = p.IntAt(pos)
+	pos = p.After(pos)
+	e.id.Ms = master.Ms + uint64(p.IntAt(pos)) // ID deltas may wrap around, as in Redis
+	pos = p.After(pos)
+	e.id.Seq = master.Seq + uint64(p.IntAt(pos))
+	pos = p.After(pos)
 	if e.flags&entrySame != 0 {
 		e.fields, e.elements = h.fields, h.fields
 	} else {
-		e.fields = int(p.intAt(pos))
+		e.fields = int(p.IntAt(pos))
 		e.elements = 2 * e.fields
-		pos = p.after(pos)
+		pos = p.After(pos)
 	}
 	e.values = pos
 	return e
 }
 
-func (p Packed) entryEnd(e *streamEntry) Pos {
+func streamEntryEnd(p Packed, e *streamEntry) Pos {
 	pos := e.values
 	for range e.elements {
-		pos = p.after(pos)
+		pos = p.After(pos)
 	}
-	return p.after(pos)
+	return p.After(pos)
 }
 
-// entryBefore returns the position of the entry that ends at pos.
-func (p Packed) entryBefore(pos Pos) Pos {
+// streamEntryBefore returns the position of the entry that ends at pos.
+func streamEntryBefore(p Packed, pos Pos) Pos {
 	pos, _ = p.Prev(pos)
-	for n := p.intAt(pos); n > 0; n-- {
+	for n := p.IntAt(pos); n > 0; n-- {
 		pos, _ = p.Prev(pos)
 	}
 	return pos
-}
-
-// append appends an element to bytes that will be a Packed.
-func (e packedElement) append(dst []byte) []byte {
-	n := len(dst)
-	size := e.total()
-	if cap(dst)-n < size {
-		dst = append(dst, make([]byte, size)...)
-	} else {
-		dst = dst[:n+size]
-	}
-	e.put(dst[n:])
-	return dst
 }
 
 // appendEntry appends an entry, and returns the number of its elements too.
@@ -113,41 +95,41 @@ func appendEntry(dst []byte, delta StreamID, pairs [][]byte, same bool) ([]byte,
 	if same {
 		flags, elements = entrySame, 3+fields
 	}
-	dst = packInt(flags).append(dst)
-	dst = packInt(int64(delta.Ms)).append(dst) // ID deltas may wrap around, as in Redis
-	dst = packInt(int64(delta.Seq)).append(dst)
+	dst = listpack.EncodeInt(flags).Append(dst)
+	dst = listpack.EncodeInt(int64(delta.Ms)).Append(dst) // ID deltas may wrap around, as in Redis
+	dst = listpack.EncodeInt(int64(delta.Seq)).Append(dst)
 	if same {
 		for i := 1; i < len(pairs); i += 2 {
-			dst = packText(pairs[i]).append(dst)
+			dst = listpack.Encode(pairs[i]).Append(dst)
 		}
 	} else {
-		dst = packInt(int64(fields)).append(dst)
+		dst = listpack.EncodeInt(int64(fields)).Append(dst)
 		for _, s := range pairs {
-			dst = packText(s).append(dst)
+			dst = listpack.Encode(s).Append(dst)
 		}
 	}
-	return packInt(int64(elements)).append(dst), elements + 1
+	return listpack.EncodeInt(int64(elements)).Append(dst), elements + 1
 }
 
 // newNodeBytes appends a node of one entry.
 func newNodeBytes(dst []byte, pairs [][]byte) []byte {
 	fields := len(pairs) / 2
 	dst = append(dst, 0, 0, 0, 0, 0, 0)
-	dst = packInt(1).append(dst)
-	dst = packInt(0).append(dst)
-	dst = packInt(int64(fields)).append(dst)
+	dst = listpack.EncodeInt(1).Append(dst)
+	dst = listpack.EncodeInt(0).Append(dst)
+	dst = listpack.EncodeInt(int64(fields)).Append(dst)
 	for i := 0; i < len(pairs); i += 2 {
-		dst = packText(pairs[i]).append(dst)
+		dst = listpack.Encode(pairs[i]).Append(dst)
 	}
-	dst = packInt(0).append(dst)
+	dst = listpack.EncodeInt(0).Append(dst)
 	dst, n := appendEntry(dst, StreamID{}, pairs, true)
-	dst = append(dst, packedEnd)
-	Packed(dst).recount(4 + fields + n)
+	dst = append(dst, listpack.Terminator)
+	Packed(dst).Recount(4 + fields + n)
 	return dst
 }
 
 // sameFields reports whether the fields of pairs are those of the master entry.
-func (p Packed) sameFields(h *nodeHead, pairs [][]byte) bool {
+func sameFields(p Packed, h *nodeHead, pairs [][]byte) bool {
 	if h.fields != len(pairs)/2 {
 		return false
 	}
@@ -156,7 +138,7 @@ func (p Packed) sameFields(h *nodeHead, pairs [][]byte) bool {
 		if !p.At(pos).Is(pairs[i]) {
 			return false
 		}
-		pos = p.after(pos)
+		pos = p.After(pos)
 	}
 	return true
 }

@@ -79,15 +79,15 @@ func (s *Stream) coversNode(i int, t *Trim) bool {
 // trimNode marks the leading entries of a node as deleted, as far as t requires. It returns how many, and the last.
 func (s *Stream) trimNode(n *streamNode, t *Trim) (removed int64, last StreamID) {
 	p := Packed(n.data.data(&s.allocator))
-	h := p.nodeHead()
+	h := readNodeHead(p)
 	for pos := h.entries; !p.AtEnd(pos); {
-		e := p.entryAt(pos, &h, n.id)
+		e := streamEntryAt(p, pos, &h, n.id)
 		live := e.flags&entryDeleted == 0
 		reached := t.MinID && !e.id.Less(t.ID) || !t.MinID && int64(s.length) <= t.MaxLen
 		if reached && (live || t.Refs == KeepRefs) { // a tombstone may have any ID, and must not end trimEach's replay
 			break
 		}
-		next := p.entryEnd(&e)
+		next := streamEntryEnd(p, &e)
 		if live && s.Unreference(e.id, t.Refs) {
 			if s.log != nil && removed == 0 {
 				s.log.recordNode(s, n)
@@ -111,8 +111,8 @@ func (s *Stream) trimNode(n *streamNode, t *Trim) (removed int64, last StreamID)
 // nodeLast returns the ID of a node's last entry, even if it is deleted.
 func (s *Stream) nodeLast(i int) StreamID {
 	p := s.packed(i)
-	h := p.nodeHead()
-	e := p.entryAt(p.entryBefore(p.end()), &h, s.nodes[i].id)
+	h := readNodeHead(p)
+	e := streamEntryAt(p, streamEntryBefore(p, p.End()), &h, s.nodes[i].id)
 	return e.id
 }
 
@@ -120,14 +120,14 @@ func (s *Stream) nodeLast(i int) StreamID {
 func (s *Stream) lastLive(i int) (last StreamID) {
 	n := &s.nodes[i]
 	p := s.packed(i)
-	h := p.nodeHead()
+	h := readNodeHead(p)
 	for pos, left := h.entries, n.live; left > 0 && !p.AtEnd(pos); {
-		e := p.entryAt(pos, &h, n.id)
+		e := streamEntryAt(p, pos, &h, n.id)
 		if e.flags&entryDeleted == 0 {
 			last = e.id
 			left--
 		}
-		pos = p.entryEnd(&e)
+		pos = streamEntryEnd(p, &e)
 	}
 	return last
 }

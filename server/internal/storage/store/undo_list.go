@@ -3,6 +3,8 @@ package store
 import (
 	"slices"
 	"unsafe"
+
+	"github.com/ringcache/ringcache/internal/listpack"
 )
 
 // listChange describes how to undo one change to a large list.
@@ -52,7 +54,7 @@ func (u *objectUndo) recordCut(q *quicklist, left bool, n int) {
 	(&List{q: q}).Runs(first, n, func(p Packed, pos Pos, n int) {
 		end := pos
 		for range n {
-			end = p.after(end)
+			end = p.After(end)
 		}
 		u.text = u.log.save(u.text, p[pos:end])
 	})
@@ -87,11 +89,11 @@ func (u *objectUndo) undoList(q *quicklist) {
 		case undoSet:
 			at, i := q.seek(c.n)
 			pos, _ := q.packed(at).Seek(i)
-			q.replace(at, pos, packText(text), limit)
+			q.replace(at, pos, listpack.Encode(text), limit)
 		case undoInsert:
 			q.removeAt(c.n)
 		case undoRemove:
-			q.insertAt(c.n, packText(text), limit)
+			q.insertAt(c.n, listpack.Encode(text), limit)
 		}
 	}
 	if u.older != nil {
@@ -107,8 +109,7 @@ func (q *quicklist) putBack(left bool, elements []byte, n int, limit listLimit) 
 	}
 	ends := make([]int, 0, n)
 	for at := 0; at < len(elements); {
-		head, data := packedHead(elements[at:])
-		at = int(posAfter(Pos(at), head+data))
+		at = int(Packed(elements).After(Pos(at)))
 		ends = append(ends, at)
 	}
 	var digits [maxIntLen]byte
@@ -117,13 +118,8 @@ func (q *quicklist) putBack(left bool, elements []byte, n int, limit listLimit) 
 		if i > 0 {
 			from = ends[i-1]
 		}
-		b := elements[from:ends[i]]
-		head, data := packedHead(b)
-		e := Element{Str: b[head:][:data]}
-		if n, ok := packedInt(b, head); ok {
-			e = Element{Int: n, IsInt: true}
-		}
-		q.push(true, packText(e.text(&digits)), limit)
+		e := Packed(elements).At(Pos(from))
+		q.push(true, listpack.Encode(e.Text(&digits)), limit)
 	}
 }
 
@@ -152,7 +148,7 @@ func (q *quicklist) index(at chunkPos, pos Pos) (i int) {
 		i += int(c.count)
 	}
 	p := q.packed(at)
-	for other := p.First(); other < pos; other = p.after(other) {
+	for other := p.First(); other < pos; other = p.After(other) {
 		i++
 	}
 	return i
@@ -172,7 +168,7 @@ func (q *quicklist) removeAt(i int) {
 }
 
 // insertAt adds an element before element i, or at the end if i is the length.
-func (q *quicklist) insertAt(i int, e packedElement, limit listLimit) {
+func (q *quicklist) insertAt(i int, e listpack.Encoded, limit listLimit) {
 	if i == q.n {
 		q.push(false, e, limit)
 		return
@@ -195,7 +191,7 @@ func (q *quicklist) matches(back bool, skip, most int, elem []byte) (all []int) 
 		}
 		var some []int
 		i := first
-		for pos := p.First(); !p.AtEnd(pos); pos = p.after(pos) {
+		for pos := p.First(); !p.AtEnd(pos); pos = p.After(pos) {
 			if p.At(pos).Is(elem) {
 				some = append(some, i)
 			}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringcache/ringcache/internal/listpack"
 	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
@@ -301,7 +302,7 @@ func (u *undoer) changeList(r Ref, it Item) string {
 		l.Insert(left, word(), word())
 		what = "insert"
 	case 5:
-		p := NewPacked(nil)
+		p := listpack.New(nil)
 		for range 1 + u.rnd.IntN(9) {
 			p = p.Append(word())
 		}

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"unsafe"
 
+	"github.com/ringcache/ringcache/internal/decimal"
 	"github.com/ringcache/ringcache/internal/longcopy"
 )
 
@@ -34,7 +35,7 @@ func (ks *Keyspace) SetAs(r Ref, it Item, val []byte, enc Encoding, at, now int6
 	flags := expiryFlag(at)
 	switch {
 	case enc == EncInt:
-		if n, ok := ParseInt(val); ok {
+		if n, ok := decimal.ParseInt(val); ok {
 			return ks.SetInt(r, it, n, at, now)
 		}
 	case enc == EncRaw && len(val) <= EmbstrMax:

@@ -3,6 +3,8 @@ package store
 import (
 	"math"
 	"sort"
+
+	"github.com/ringcache/ringcache/internal/listpack"
 )
 
 var infinity = math.Inf(1)
@@ -70,8 +72,8 @@ func (z *Zset) Add(member []byte, f float64, mode AddMode) (float64, AddResult) 
 		z.create(member, f)
 		return f, AddNew
 	}
-	if pos, ok := z.small.Find(packedHeader, 1, member); ok {
-		f, res := rescore(z.small.scoreAfter(pos), f, mode)
+	if pos, ok := z.small.Find(listpack.HeaderSize, 1, member); ok {
+		f, res := rescore(scoreAfter(z.small, pos), f, mode)
 		if res == AddUpdated {
 			z.cut(pos, 1)
 			z.insert(member, f)
@@ -95,7 +97,7 @@ func (z *Zset) Add(member []byte, f float64, mode AddMode) (float64, AddResult) 
 
 // fitsPackedZset reports whether a listpack sorted set stays within the thresholds when member is added.
 func (t *Thresholds) fitsPackedZset(p Packed, member []byte) bool {
-	return p.Len()/2 < t.ZsetEntries && len(member) <= t.ZsetValue && p.Fits(len(member)+packedOverhead+maxScoreText)
+	return p.Len()/2 < t.ZsetEntries && len(member) <= t.ZsetValue && p.Fits(len(member)+listpack.MaxOverhead+maxScoreText)
 }
 
 // rescore applies f and mode to an existing score.
@@ -135,7 +137,7 @@ func (z *Zset) addLarge(member []byte, f float64, mode AddMode) (float64, AddRes
 
 // scoredSize bounds the size of a member and its score in an oversized listpack.
 func scoredSize(member []byte) int {
-	return packedSize(member) + binaryScoreLen + packedMinimum
+	return packedSize(member) + binaryScoreLen + listpack.MinElementSize
 }
 
 // create creates the key with one member.
@@ -144,16 +146,16 @@ func (z *Zset) create(member []byte, f float64) {
 	if t.ZsetEntries < 1 || len(member) > t.ZsetValue {
 		enc = EncSkiplist
 	}
-	if enc == EncSkiplist && !z.batch.staysPacked(t.ZsetEntries, packedFrame+scoredSize(member)) {
+	if enc == EncSkiplist && !z.batch.staysPacked(t.ZsetEntries, listpack.FrameSize+scoredSize(member)) {
 		l := z.ks.newLargeZset(z.r.Slot)
 		l.put(l.Hash(member), Item{}, member, f)
 		z.setLarge(l)
 		return
 	}
 	var text [maxScoreText]byte
-	m, score := packText(member), packScore(&text, f, enc == EncSkiplist)
-	z.it = z.ks.createPacked(z.r, TypeZset, enc, packedFrame+m.total()+score.total(), z.batch, z.now)
-	Packed(z.it.e.stored()[:packedFrame]).appendPair(m, score)
+	m, score := listpack.Encode(member), packScore(&text, f, enc == EncSkiplist)
+	z.it = z.ks.createPacked(z.r, TypeZset, enc, listpack.FrameSize+m.Size()+score.Size(), z.batch, z.now)
+	appendPair(Packed(z.it.e.stored()[:listpack.FrameSize]), m, score)
 	z.Scores = ScoresOf(z.it)
 }
 
@@ -162,23 +164,23 @@ func (z *Zset) insert(member []byte, f float64) {
 	p := z.small
 	pos := z.insertPos(member, f)
 	var text [maxScoreText]byte
-	m, score := packText(member), packScore(&text, f, z.oversized)
-	size := m.total() + score.total()
+	m, score := listpack.Encode(member), packScore(&text, f, z.oversized)
+	size := m.Size() + score.Size()
 	was, n := len(p), p.Len()
 	z.it = z.ks.resizePacked(z.r, z.it, was+size)
 	b := z.it.e.stored()
 	copy(b[int(pos)+size:], b[pos:was])
-	m.put(b[pos:])
-	score.put(b[int(pos)+m.total():])
+	m.Put(b[pos:])
+	score.Put(b[int(pos)+m.Size():])
 	z.small = b
-	z.small.recount(n + 2)
+	z.small.Recount(n + 2)
 }
 
 func (s *Scores) insertPos(member []byte, f float64) Pos {
 	p := s.small
 	pos, _ := s.search(func(pos Pos) bool {
-		was := p.scoreAfter(pos)
-		return was < f || was == f && p.At(pos).compare(member) < 0
+		was := scoreAfter(p, pos)
+		return was < f || was == f && compareElement(p.At(pos), member) < 0
 	})
 	return pos
 }
@@ -187,17 +189,17 @@ func (s *Scores) insertPos(member []byte, f float64) Pos {
 func (s *Scores) search(before func(pos Pos) bool) (pos Pos, rank int) {
 	p := s.small
 	if !s.oversized {
-		return p.bisect(before)
+		return bisectPacked(p, before)
 	}
 	for pos = p.First(); !p.AtEnd(pos) && before(pos); rank++ {
-		pos = p.after(p.after(pos))
+		pos = p.After(p.After(pos))
 	}
 	return pos, rank
 }
 
-// bisect implements search for scores in decimal text, which are slow to parse. It walks all members, but calls before
-// on only a few.
-func (p Packed) bisect(before func(pos Pos) bool) (pos Pos, rank int) {
+// bisectPacked implements search for scores in decimal text, which are slow to parse. It walks all members, but calls
+// before on only a few.
+func bisectPacked(p Packed, before func(pos Pos) bool) (pos Pos, rank int) {
 	var marks [64]Pos // positions of every stride-th member
 	n := p.Len() / 2
 	stride := n/len(marks) + 1
@@ -209,7 +211,7 @@ func (p Packed) bisect(before func(pos Pos) bool) (pos Pos, rank int) {
 			marked++
 			next += stride
 		}
-		pos = p.after(p.after(pos))
+		pos = p.After(p.After(pos))
 	}
 	marked = sort.Search(marked, func(i int) bool { return !before(marks[i]) })
 	if marked == 0 {
@@ -217,7 +219,7 @@ func (p Packed) bisect(before func(pos Pos) bool) (pos Pos, rank int) {
 	}
 	rank = (marked - 1) * stride
 	for pos = marks[marked-1]; rank < n && before(pos); rank++ {
-		pos = p.after(p.after(pos))
+		pos = p.After(p.After(pos))
 	}
 	return pos, rank
 }
@@ -227,15 +229,15 @@ func (z *Zset) cut(pos Pos, n int) {
 	p := z.small
 	next, left := pos, p.Len()-2*n
 	for range 2 * n {
-		next = p.after(next)
+		next = p.After(next)
 	}
 	z.small = append(p[:pos], p[next:]...)
-	z.small.recount(left)
+	z.small.Recount(left)
 }
 
 // shrink resizes the entry after cut.
 func (z *Zset) shrink() {
-	if z.small.count() == 0 {
+	if z.small.Count() == 0 {
 		return // the caller is about to delete the key
 	}
 	z.it = z.ks.resizePacked(z.r, z.it, len(z.small))
@@ -255,7 +257,7 @@ func (z *Zset) Remove(member []byte) bool {
 		z.large.syncUsage(z.r)
 		return true
 	case z.small != nil:
-		pos, ok := z.small.Find(packedHeader, 1, member)
+		pos, ok := z.small.Find(listpack.HeaderSize, 1, member)
 		if ok {
 			z.cut(pos, 1)
 			z.shrink()
@@ -289,7 +291,7 @@ func (z *Zset) enlarge() {
 		if !ok {
 			break
 		}
-		name := e.text(&digits)
+		name := e.Text(&digits)
 		l.put(l.Hash(name), Item{}, name, f)
 	}
 	z.setLarge(l)
@@ -319,21 +321,21 @@ func (ks *Keyspace) StoreScored(r Ref, it Item, members []Scored, large bool, at
 	t := ks.Thresholds()
 	// size takes each score at its shortest. A set that was packed at its source is then packed here too, however its
 	// scores were stored there. Otherwise a restart or a full sync could multiply its memory.
-	size, longest := packedFrame, 0
+	size, longest := listpack.FrameSize, 0
 	for i := range members {
-		size += packedSize(members[i].Member) + packedMinimum
+		size += packedSize(members[i].Member) + listpack.MinElementSize
 		longest = max(longest, len(members[i].Member))
 	}
-	enc, sizeAsText := EncListpack, size+len(members)*(packedOverhead+maxScoreText)
-	if large || len(members) > t.ZsetEntries || longest > t.ZsetValue || sizeAsText >= PackedMax {
+	enc, sizeAsText := EncListpack, size+len(members)*(listpack.MaxOverhead+maxScoreText)
+	if large || len(members) > t.ZsetEntries || longest > t.ZsetValue || sizeAsText >= listpack.MaxSize {
 		enc = EncSkiplist
 	}
 	if enc == EncListpack || staysPacked(len(members), t.ZsetEntries, size) {
 		var text [maxScoreText]byte
-		p := NewPacked(make([]byte, 0, sizeAsText))
+		p := listpack.New(make([]byte, 0, sizeAsText))
 		for i := range members {
 			p = p.Append(members[i].Member)
-			p = p.splice(p.end(), 0, packScore(&text, members[i].Score, enc == EncSkiplist))
+			p = p.Splice(p.End(), 0, packScore(&text, members[i].Score, enc == EncSkiplist))
 		}
 		return ks.SetPacked(r, it, TypeZset, enc, p, at, now)
 	}

@@ -1,4 +1,4 @@
-package store
+package listpack
 
 import (
 	"bytes"
@@ -44,7 +44,7 @@ func checkWalks(t *testing.T, p Packed, n int) {
 		t.Fatalf("of %d elements there are, forth and back:\n%v\n%v", n, forth, back)
 	}
 	for _, i := range []int{0, 1, n / 2, n/2 + 1, n - 1, n, -1, -2, -n / 2, -n/2 - 1, -n, -n - 1, math.MaxInt, math.MinInt} {
-		want, ok := p.end(), i >= -n && i < n
+		want, ok := p.End(), i >= -n && i < n
 		if ok {
 			want = forth[(i+n)%n]
 		}
@@ -52,7 +52,7 @@ func checkWalks(t *testing.T, p Packed, n int) {
 			t.Fatalf("element %d of %d is at %d, %v; want %d", i, n, pos, found, want)
 		}
 	}
-	if end, ok := p.Next(p.end()); end != p.end() || ok {
+	if end, ok := p.Next(p.End()); end != p.End() || ok {
 		t.Fatalf("after the end comes %d, %v", end, ok)
 	}
 }
@@ -115,7 +115,7 @@ func TestPackedBytes(t *testing.T) {
 		}
 		tail, _ := hex.DecodeString(tc.tail)
 		want = append(want, tail...)
-		p := NewPacked(nil).Append([]byte(tc.text))
+		p := New(nil).Append([]byte(tc.text))
 		if got := p[6 : len(p)-1]; !bytes.Equal(got, want) {
 			t.Errorf("%.20q of %d: % x, want % x", tc.text, len(tc.text), got[:min(20, len(got))], want[:min(20, len(want))])
 			continue
@@ -124,11 +124,11 @@ func TestPackedBytes(t *testing.T) {
 			t.Errorf("%.20q: an integer: %v", tc.text, e.IsInt)
 		}
 		checkWalks(t, p, 1)
-		if n, err := strconv.ParseInt(tc.text, 10, 64); isInt && (err != nil || !bytes.Equal(NewPacked(nil).AppendInt(n), p)) {
+		if n, err := strconv.ParseInt(tc.text, 10, 64); isInt && (err != nil || !bytes.Equal(New(nil).AppendInt(n), p)) {
 			t.Errorf("%s: AppendInt makes it other than Append", tc.text)
 		}
 	}
-	p := NewPacked(nil).Append([]byte("a")).AppendInt(1)
+	p := New(nil).Append([]byte("a")).AppendInt(1)
 	if want := "0c000000" + "0200" + "816102" + "0101" + "ff"; hex.EncodeToString(p) != want {
 		t.Errorf("% x, want %s", p, want)
 	}
@@ -150,7 +150,7 @@ func TestBacklen(t *testing.T) {
 		{1<<21 - 1, "00ffffff"},
 		{1<<28 - 2, "7ffffffe"},
 		{1<<28 - 1, "00ffffffff"},
-		{PackedMax, "0480808080"},
+		{MaxSize, "0480808080"},
 	} {
 		b := bytes.Repeat([]byte{0xAA}, 10)
 		size := backlenSize(tc.n)
@@ -172,7 +172,7 @@ type packedModel struct {
 }
 
 // text returns a random integer, or a string with a length near an encoding boundary.
-func (m *packedModel) text() []byte {
+func (m *packedModel) Text() []byte {
 	switch m.rnd.IntN(4) {
 	case 0:
 		return strconv.AppendInt(nil, int64(m.rnd.Uint64())>>m.rnd.IntN(64), 10)
@@ -193,7 +193,7 @@ func (m *packedModel) step(t *testing.T) {
 	if ok != (i < n) {
 		t.Fatalf("Seek(%d) of %d: %v", i, n, ok)
 	}
-	elem := m.text()
+	elem := m.Text()
 	switch op := m.rnd.IntN(6); {
 	case op == 0 && m.rnd.IntN(4) > 0:
 		m.p, m.want = m.p.Append(elem), append(m.want, string(elem))
@@ -241,8 +241,8 @@ func (m *packedModel) find(t *testing.T, i int, pos Pos, elem []byte) {
 func TestPackedModel(t *testing.T) {
 	seed := testenv.Seed(t)
 	m := packedModel{rnd: rand.New(rand.NewPCG(seed, 0))}
-	m.p = NewPacked([]byte("what was here before"))
-	for range modelSize(t) / 100 {
+	m.p = New([]byte("what was here before"))
+	for range testenv.Iterations(30000, 800) {
 		m.step(t)
 		checkWalks(t, m.p, len(m.want))
 		if got := texts(m.p); !slices.Equal(got, m.want) {
@@ -252,7 +252,7 @@ func TestPackedModel(t *testing.T) {
 			m.p, m.want = m.p.Delete(m.p.First(), 31), m.want[:0]
 			m.p = slices.Clip(slices.Clone(m.p)) // grow from nothing again
 			if len(m.p) != 7 {
-				m.p = NewPacked(m.p)
+				m.p = New(m.p)
 			}
 		}
 	}
@@ -260,8 +260,8 @@ func TestPackedModel(t *testing.T) {
 
 // TestPackedUncounted checks that the header's count becomes unknown at 65535, and is restored after enough deletes.
 func TestPackedUncounted(t *testing.T) {
-	const most = packedUncounted
-	p := NewPacked(nil)
+	const most = uncounted
+	p := New(nil)
 	for i := range most - 1 {
 		p = p.AppendInt(int64(i & 63))
 	}
@@ -294,7 +294,7 @@ func TestPackedAllocations(t *testing.T) {
 	buf := make([]byte, 0, 1000)
 	elem, text := []byte("element"), make([]byte, 0, 20)
 	if n := testing.AllocsPerRun(10, func() {
-		p := NewPacked(buf).AppendInt(-5).Append(elem)
+		p := New(buf).AppendInt(-5).Append(elem)
 		p = p.Insert(p.First(), false, []byte("17"))
 		p, _ = p.Replace(p.First(), elem)
 		_, found := p.Find(p.First(), 0, elem)
@@ -304,7 +304,7 @@ func TestPackedAllocations(t *testing.T) {
 	}); n != 0 {
 		t.Errorf("%v allocations despite enough capacity", n)
 	}
-	p := NewPacked(nil).Append(elem).Append(elem)
+	p := New(nil).Append(elem).Append(elem)
 	_ = append(p.At(p.First()).Str, 'x')
 	checkWalks(t, p, 2) // appending to a returned string must not overwrite the next element
 	for range 10 {
@@ -317,14 +317,14 @@ func TestPackedAllocations(t *testing.T) {
 
 // TestPackedMisuse checks that programming errors panic before anything is changed.
 func TestPackedMisuse(t *testing.T) {
-	p := NewPacked(nil).Append([]byte("\xff\xff"))
+	p := New(nil).Append([]byte("\xff\xff"))
 	was := slices.Clone(p)
 	for name, misuse := range map[string]func(){
-		"At the end":       func() { p.At(p.end()) },
-		"Replace the end":  func() { p.Replace(p.end(), nil) },
-		"Insert after it":  func() { p.Insert(p.end(), false, nil) },
+		"At the end":       func() { p.At(p.End()) },
+		"Replace the end":  func() { p.Replace(p.End(), nil) },
+		"Insert after it":  func() { p.Insert(p.End(), false, nil) },
 		"At in an element": func() { p.At(p.First() + 1) },
-		"beyond PackedMax": func() { p.splice(p.end(), 0, packedElement{head: PackedMax}) },
+		"beyond MaxSize":   func() { p.Splice(p.End(), 0, Encoded{head: MaxSize}) },
 	} {
 		func() {
 			defer func() {
@@ -335,14 +335,14 @@ func TestPackedMisuse(t *testing.T) {
 			misuse()
 		}()
 	}
-	if spare := PackedMax - len(p) - packedOverhead; !p.Fits(spare) || p.Fits(spare+1) {
+	if spare := MaxSize - len(p) - MaxOverhead; !p.Fits(spare) || p.Fits(spare+1) {
 		t.Errorf("with %d bytes %d more do not fit, or a byte more does", len(p), spare)
 	}
 }
 
 // BenchmarkPackedFind looks for the last field of a hash of 64 fields.
 func BenchmarkPackedFind(b *testing.B) {
-	p := NewPacked(nil)
+	p := New(nil)
 	for i := range 64 {
 		p = p.Append(fmt.Appendf(nil, "field:%04d", i)).Append([]byte("a value of 24 characters"))
 	}
@@ -357,7 +357,7 @@ func BenchmarkPackedFind(b *testing.B) {
 
 // BenchmarkPackedReplace changes an element in the middle of 128, to one that is a byte longer and back.
 func BenchmarkPackedReplace(b *testing.B) {
-	p := NewPacked(nil)
+	p := New(nil)
 	for range 128 {
 		p = p.Append([]byte("a value of 24 characters"))
 	}

@@ -23,6 +23,10 @@ type Status struct {
 	ImportMode bool `json:"import_mode,omitempty"`
 	// ImportLeases is the number of imports and restores whose leases suspend eviction.
 	ImportLeases int `json:"import_leases,omitempty"`
+	// PreserveDowngrade is the release that the setting preserve-downgrade names, or empty. The cluster keeps that
+	// release's protocol level, unless DowngradeObstacle says why it cannot return there anyway.
+	PreserveDowngrade string `json:"preserve_downgrade,omitempty"`
+	DowngradeObstacle string `json:"downgrade_obstacle,omitempty"`
 	// Replicas is the configured number of replicas per slot.
 	Replicas int `json:"replicas"`
 

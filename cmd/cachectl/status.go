@@ -125,6 +125,12 @@ func statusNotes(s *client.Status) (notes []string) {
 		notes = append(notes, humanize.Sentence(p.Text)+" "+p.Action)
 	}
 	notes = append(notes, journalNotes(s)...)
+	if s.DowngradeObstacle != "" {
+		notes = append(notes, "preserve-downgrade has no effect: the cluster cannot return to "+s.PreserveDowngrade+", because "+s.DowngradeObstacle+".")
+	} else if s.PreserveDowngrade != "" {
+		notes = append(notes, "The protocol level is held for a downgrade to "+s.PreserveDowngrade+", so newer features are off. "+
+			"Once the upgrade has proved itself, send `CONFIG SET preserve-downgrade no` to any node.")
+	}
 	if s.ImportLeases > 0 {
 		notes = append(notes, "An import or restore holds a lease: until it ends, a full node refuses writes instead of evicting keys.")
 	}

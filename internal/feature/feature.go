@@ -4,8 +4,11 @@
 // compares that cluster level with a constant of this package before it uses a new frame, call or encoding. A rolling
 // upgrade therefore enables a feature once the last node has been upgraded.
 //
-// The package holds only constants and imports nothing. A level never changes its meaning once a commit speaks it,
-// released or not. Add at most one level for each release.
+// The setting preserve-downgrade caps the cluster level at that of an earlier release. So whatever such a release could
+// not read from a data directory needs a level too.
+//
+// The package imports nothing. A level never changes its meaning once a commit speaks it, released or not. Add at most
+// one level for each release.
 package feature
 
 // Current is the highest level that this version speaks. It also speaks all lower levels.
@@ -113,4 +116,18 @@ const (
 	ChannelLocks = 21
 	// ValueCompression: nodes follow the setting value-compression, so that a replica fits where its primary does.
 	ValueCompression = 21
+	// JournalCompression: nodes can load a journal with compressed blocks. No other node reads a journal, so only
+	// preserve-downgrade prevents them.
+	JournalCompression = 21
 )
+
+// OfRelease returns the level of a release that preserve-downgrade can name, or 0 for any other text.
+func OfRelease(version string) int {
+	switch version {
+	case "0.3.0":
+		return Journal
+	case "0.4.0":
+		return ValueTypes
+	}
+	return 0
+}

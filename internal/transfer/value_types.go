@@ -4,14 +4,18 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/internal/humanize"
 	"github.com/ringcache/ringcache/internal/transfer/rdbfile"
 	"github.com/ringcache/ringcache/server/replay"
 )
 
-// Level returns the lowest protocol level of the nodes, as of NewTarget. A node that reports none counts as level 1.
+// Level returns the protocol level that the cluster uses, as of NewTarget. A node that reports none counts as level 1.
 func (t *Target) Level() int {
 	level := math.MaxInt
+	if held := feature.OfRelease(t.status.PreserveDowngrade); held > 0 && t.status.DowngradeObstacle == "" {
+		level = held
+	}
 	for i := range t.status.Nodes {
 		level = min(level, max(t.status.Nodes[i].Level, 1))
 	}
@@ -27,7 +31,7 @@ func CheckValueType(e *Entry, level int) {
 	}
 	switch size := max(e.Size, int64(e.Payload.Len())); {
 	case level != 0 && level < replay.ValueTypeLevel(e.Type):
-		e.Reason = "the target supports it only when all of its nodes are upgraded"
+		e.Reason = "the target supports it only when all of its nodes are upgraded and preserve-downgrade is off"
 	case size > MaxValueBytes:
 		e.Reason = fmt.Sprintf("its %s exceed the limit of RESTORE, %s", humanize.Bytes(size), humanize.Bytes(MaxValueBytes))
 	default:

@@ -111,7 +111,7 @@ func (c *Catalog) submit(ctx context.Context, batch []byte) (receipt, error) {
 func (c *Catalog) handleUpdate(ctx context.Context, _ bus.Peer, batch []byte) (receipt, error) {
 	return c.commit(ctx, func(l *leadership) ([]ring.Change, error) {
 		m := c.plane.Map()
-		if !m.Catalog.Used() && c.plane.levels.lowest(m) < feature.Catalog {
+		if !m.Catalog.Used() && c.plane.usableLevel(m) < feature.Catalog {
 			if Mono()-l.since < c.plane.cfg.NodeTimeout {
 				return nil, ErrNoLeader // a new leader may not have heard all levels yet
 			}

@@ -9,7 +9,7 @@ import (
 )
 
 // ErrNoDensity means that a member runs a version without the density policies. Nothing was changed.
-var ErrNoDensity = errors.New("the density policies are unavailable until all nodes are upgraded")
+var ErrNoDensity = errors.New("the density policies are unavailable until all nodes are upgraded and preserve-downgrade is off")
 
 // densityOverridesCall is the call "overrides" for values with a density policy. An older leader would store such a
 // value unchecked, but it does not know this name.

@@ -43,7 +43,7 @@ func (pl *Plane) handleImportLease(ctx context.Context, _ bus.Peer, req importle
 	}
 	reply.Receipt, err = pl.catalog.commit(ctx, func(l *leadership) ([]ring.Change, error) {
 		m := pl.Map()
-		if req.Token == 0 && pl.levels.lowest(m) < feature.ImportLeases {
+		if req.Token == 0 && pl.usableLevel(m) < feature.ImportLeases {
 			return nil, errNoSettings
 		}
 		leases, token := l.liveImportLeases(m).Apply(req, int64(m.Epoch)+1)

@@ -336,7 +336,7 @@ func (l *leadership) currentState() State {
 		Wall:        time.Now().UnixMilli(),
 		LeaderSince: l.since, NodeTimeout: l.plane.cfg.NodeTimeout, Self: l.plane.Self(),
 		ReplicasFlag: l.plane.cfg.Replicas, Flags: l.plane.cfg.Settings, NodeFlags: l.plane.cfg.NodeFlags,
-		Level: l.plane.levels.lowest(l.plane.Map()), MinSpreadSlots: controller.MinSpreadSlots, Costs: l.sizes.costs.Load(),
+		Level: l.plane.usableLevel(l.plane.Map()), MinSpreadSlots: controller.MinSpreadSlots, Costs: l.sizes.costs.Load(),
 		LostSlotsAfter: cmp.Or(l.plane.cfg.LostSlotsAfter, DefaultLostSlotsAfter), LostSlotsAuto: l.plane.cfg.LostSlotsAfter == 0,
 		RepairAfter: l.plane.cfg.RepairAfter,
 		Map:         l.plane.Map(), Voters: l.servers(),

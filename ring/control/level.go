@@ -10,11 +10,12 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// Level atomically loads the highest protocol level that all members support, which is at least 1.
+// Level atomically loads the highest protocol level that all members support and preserve-downgrade allows.
+// It is at least 1.
 //
-// A member that is down counts with its last known level. The level drops only when an older node joins or returns.
-// That node gets no lease until all lease holders know the lower level, so it serves no client while it may still
-// receive messages that it rejects.
+// A member that is down counts with its last known level. The level drops when that setting is turned on, and when an
+// older node joins or returns. That node gets no lease until all lease holders know the lower level, so it serves no
+// client while it may still receive messages that it rejects.
 func (pl *Plane) Level() int { return max(feature.Baseline, int(pl.levels.agreed.Load())) }
 
 // levels tracks the members' protocol levels.
@@ -68,7 +69,7 @@ func (lv *levels) record(id ring.NodeID, level int, m *ring.Map) {
 	lv.byNode[id] = max(level, feature.Baseline)
 }
 
-// lowest returns the minimum level of m's nodes. It runs on the leader, and may be ahead of Plane.Level.
+// lowest returns the minimum level of m's nodes. It runs on the leader.
 func (lv *levels) lowest(m *ring.Map) int {
 	lv.Lock()
 	defer lv.Unlock()
@@ -87,10 +88,11 @@ func (lv *levels) becomeLeader(self ring.NodeID) {
 	lv.announced, lv.before = max(feature.Baseline, int(lv.agreed.Load())), 0
 }
 
-func (lv *levels) fillView(w *View) {
+// fillView announces the lowest level of w's nodes, but at most limit.
+func (lv *levels) fillView(w *View, limit int) {
 	lv.Lock()
 	defer lv.Unlock()
-	w.Level = feature.Current
+	w.Level = limit
 	for id, node := range w.Nodes {
 		node.Level = max(lv.byNode[id], feature.Baseline)
 		w.Nodes[id] = node

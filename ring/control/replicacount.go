@@ -4,36 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/ring"
-	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
-
-// checkCanReadMap returns an error if a node at that protocol level could not decode the current map.
-func (pl *Plane) checkCanReadMap(level int) error {
-	if m := pl.Map(); level < feature.ReplicaCount && m.Agreed != nil || level < feature.ClusterSettings && len(m.Settings) > 0 {
-		return errTooOld
-	}
-	if level < feature.Catalog && pl.Map().Catalog.Used() {
-		return fmt.Errorf("%w to 0.3.0 or later, because the cluster has stored users, functions or newer streams", errTooOld)
-	}
-	if level < dataLevelIn(pl.Map()) {
-		return fmt.Errorf("%w, because the cluster has stored keys of a newer type, such as JSON, or compressed ones", errTooOld)
-	}
-	for _, s := range pl.Map().Settings {
-		if level < controller.SettingLevel(s.Name, s.Value) {
-			if name, ok := strings.CutPrefix(s.Name, controller.OverridePrefix); ok {
-				s.Name, s.Value = name, OverrideIn(pl.Map(), name).Value
-			}
-			return fmt.Errorf("%w, because %s is set to %s", errTooOld, s.Name, s.Value)
-		}
-	}
-	return nil
-}
 
 // Replicas returns how many replicas each slot should have, not counting its primary.
 func (pl *Plane) Replicas() int {
@@ -46,10 +22,7 @@ func (pl *Plane) Replicas() int {
 	return pl.cfg.Replicas
 }
 
-var (
-	errOldNodes = errors.New("changing the replica count at run time is unavailable until all nodes are upgraded")
-	errTooOld   = errors.New("the node's version is too old for this cluster: upgrade it")
-)
+var errOldNodes = errors.New("changing the replica count at run time is unavailable until all nodes are upgraded")
 
 type replicasRequest struct {
 	Replicas int `json:"replicas"`

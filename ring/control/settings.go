@@ -15,10 +15,14 @@ var errNoSettings = errors.New("this setting is unavailable until all nodes are 
 // Setting returns the effective value of a cluster-wide setting.
 func (pl *Plane) Setting(name string) string {
 	m, flag := pl.Map(), pl.cfg.Settings[name]
+	if name == controller.PreserveDowngradeSetting {
+		release, _ := pl.preservedIn(m)
+		return release
+	}
 	if s, found := m.Setting(name); found {
 		return s.Value
 	}
-	if len(m.Nodes) > 1 && controller.SettingLevel(name, flag) > feature.ClusterSettings {
+	if level := controller.SettingLevel(name, flag); len(m.Nodes) > 1 && level > feature.ClusterSettings || level > pl.levelLimitIn(m) {
 		return ""
 	}
 	return flag
@@ -48,7 +52,10 @@ type settingRequest struct {
 
 // SetSetting changes a cluster-wide setting from any node, and waits for confirmations as Catalog.Update does.
 func (pl *Plane) SetSetting(ctx context.Context, name, value string) error {
-	if v := pl.View(); v.Leader != "" && v.Level < controller.SettingLevel(name, value) {
+	if err := pl.checkDowngrade(pl.Map(), name, value); err != nil {
+		return err
+	}
+	if v := pl.View(); v.Leader != "" && v.Level < min(controller.SettingLevel(name, value), pl.LevelLimit()) {
 		if value == pl.Setting(name) {
 			return nil
 		}
@@ -78,6 +85,9 @@ func (pl *Plane) handleSetting(ctx context.Context, _ bus.Peer, req settingReque
 			return nil, nil
 		case pl.levels.lowest(m) < controller.SettingLevel(req.Name, req.Value):
 			return nil, errNoSettings
+		}
+		if err := pl.checkDowngrade(m, req.Name, req.Value); err != nil {
+			return nil, err
 		}
 		return []ring.Change{ring.SetSetting{Setting: now}}, nil
 	})

@@ -64,7 +64,7 @@ func (rm *recoveryManager) addStalePlan(ctx context.Context, p *recoveryPlan, m 
 	changes, slots := controller.AdmitStaleSurvivors(m, p.next, controller.ReadStaleCopies(m, alive, positions))
 	_, count := controller.RangesText(slots)
 	if count > 0 {
-		s := State{Map: m, Level: rm.plane.levels.lowest(m), Wall: time.Now().UnixMilli()}
+		s := State{Map: m, Level: rm.plane.usableLevel(m), Wall: time.Now().UnixMilli()}
 		if m, err = m.Apply(append(changes, controller.RollbackChanges(&s, count)...)...); err != nil {
 			return err
 		}

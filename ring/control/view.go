@@ -25,7 +25,7 @@ func (l *leadership) buildView(s *State) *View {
 	v.Loss, v.SoleVoter = before.Loss, controller.SoleVoter(s)
 	v.BadLinks, v.BadLinkCount = controller.DescribeLinks(s, v.Nodes)
 	controller.DescribeSentinels(s, v, before)
-	l.plane.levels.fillView(v)
+	l.plane.levels.fillView(v, l.plane.levelLimitIn(s.Map))
 	v.PersistencePending, v.PersistenceRollout = controller.PendingPersistence(s)
 	v.Stalled = l.stalls.Update(s, v.Nodes, before.Stalled)
 	return v

@@ -48,6 +48,9 @@ func TestUpgrade(t *testing.T) {
 		{release030, "transactions", upgradePipelinesFrom},
 		{release030, "journal", loadJournalOf},
 		{release030, "types", valueTypesExclude},
+		{release030, "downgrade", downgradeAfterTrial("0.3.0")},
+		{release040, "downgrade", downgradeAfterTrial("0.4.0")},
+		{release040, "release", releaseHeldLevel},
 		{release040, "load", upgradeWithPipelinesFrom},
 		{release040, "journal", loadJournalOf},
 		{release040, "transactions", func(t *testing.T, former string) {

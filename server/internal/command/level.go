@@ -68,7 +68,7 @@ func (c *Ctx) refuseTooNew(row *Row) bool {
 
 // UpgradeError returns the error text for a call that [Row.RunsAt] has refused.
 func (r *Row) UpgradeError() string {
-	return "ERR this '" + r.fullName + "' command is unavailable until all nodes are upgraded"
+	return "ERR this '" + r.fullName + "' command is unavailable until all nodes are upgraded and preserve-downgrade is off"
 }
 
 // HasOption reports whether word is among the options, other than as the value of the option withText.

@@ -98,7 +98,7 @@ func (n *node) persistence(changes uint64) stats.Persistence {
 	j, loaded := m.Status(), m.Loaded()
 	p.Enabled, p.Problem = n.AppendOnly(), errorText(j.Problem)
 	p.State = n.srv().Journal().State
-	p.Bytes, p.Buffered, p.Unsynced = j.Bytes, int64(j.Buffered), j.Unsynced
+	p.Bytes, p.Buffered, p.Unsynced, p.Compressed = j.Bytes, int64(j.Buffered), j.Unsynced, j.Compressed
 	p.Appended, p.Syncs, p.SyncTime, p.Delays, p.Failures = j.Appended, j.Syncs, j.SyncTime, j.Delays, j.Failures
 	if p.Throttled = j.Throttled; p.Enabled { // the disk is measured only then
 		p.AsideBytes = j.Aside

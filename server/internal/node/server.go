@@ -83,6 +83,8 @@ type Cluster interface {
 	RequireLevel(level int) // keeps out nodes that are too old for the keys
 	Level() int             // the protocol level that all nodes support
 	Replicas() int          // configured replicas per slot
+	// PreservedRelease returns the value of preserve-downgrade, and why it has no effect, if so.
+	PreservedRelease() (release, obstacle string)
 	// PlanRecovery and Recover rebuild the cluster after a permanent loss of quorum.
 	PlanRecovery(ctx context.Context) (control.Recovery, error)
 	Recover(ctx context.Context, plan string) (control.Recovery, error)

@@ -37,6 +37,7 @@ func (s *Server) statusJSON() []byte {
 	state.unlinked = s.unlinkedPeers(state.m)
 	state.importMode = s.opt.Keyspace.ImportMode()
 	st := state.status()
+	st.PreserveDowngrade, st.DowngradeObstacle = c.PreservedRelease()
 	st.Operations = s.clusterOperations(state.m, state.view).Running()
 	text, err := json.Marshal(st)
 	if err != nil {

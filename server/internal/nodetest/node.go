@@ -147,6 +147,9 @@ func (n *Node) ExpectFullStop() {}
 // RequireLevel implements node.Cluster.
 func (n *Node) RequireLevel(int) {}
 
+// PreservedRelease implements node.Cluster.
+func (n *Node) PreservedRelease() (release, obstacle string) { return "", "" }
+
 // IsCurrentIncarnation implements node.Cluster. No other node confirms.
 func (n *Node) IsCurrentIncarnation(context.Context, ring.NodeID) (bool, error) { return false, nil }
 

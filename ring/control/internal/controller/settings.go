@@ -18,8 +18,8 @@ import (
 //   - While the flags differ, the map keeps its value, or stores the default if it has none.
 //   - SetSetting stores a value regardless of the flags.
 //
-// So a cluster that never uses a setting keeps a map that older versions can read. The flag appendonly differs; see
-// appendonly.go.
+// So a cluster that never uses a setting keeps a map that older versions can read. The flag appendonly differs (see
+// appendonly.go), and so does preserve-downgrade.
 
 // The names of two cluster-wide settings.
 const ImportModeSetting, AppendOnlySetting = "import-mode", "appendonly"
@@ -42,6 +42,10 @@ func ParseDataLevel(value string) int {
 	level, _ := strconv.Atoi(value) // 0 after an error
 	return level
 }
+
+// PreserveDowngradeSetting names the release whose protocol level the cluster keeps; see control/downgrade.go.
+// One node's flag turns it on, because it must be in effect before the last node of a rolling upgrade has restarted.
+const PreserveDowngradeSetting = "preserve-downgrade"
 
 // ImportLeasesSetting holds the leases of imports; see importlease.go.
 const ImportLeasesSetting = "import-leases"
@@ -165,6 +169,11 @@ func (s *State) nextSetting(name string, heard []*Report, unheard int) (next rin
 		return s.nextAppendOnly()
 	}
 	was, found := s.Map.Setting(name)
+	if name == PreserveDowngradeSetting && was.Own == "" {
+		if i := slices.IndexFunc(heard, func(r *Report) bool { return r.Settings[name] != "" }); i >= 0 {
+			return ring.Setting{Name: name, Value: heard[i].Settings[name], Own: heard[i].Settings[name]}, true
+		}
+	}
 	flag := heard[0].Settings[name]
 	if slices.ContainsFunc(heard, func(r *Report) bool { return r.Settings[name] != flag }) {
 		return ring.Setting{Name: name}, !found

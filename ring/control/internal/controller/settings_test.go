@@ -52,3 +52,37 @@ func TestReconcileSettings(t *testing.T) {
 		}
 	}
 }
+
+func TestOneFlagPreservesDowngrade(t *testing.T) {
+	t.Parallel()
+	has := func(value, own string) []ring.Setting {
+		return []ring.Setting{{Name: PreserveDowngradeSetting, Value: value, Own: own}}
+	}
+	for _, tc := range []struct {
+		name      string
+		flags     []string
+		was, want []ring.Setting
+	}{
+		{"the first node is upgraded", []string{"", "0.4.0"}, nil, has("0.4.0", "0.4.0")},
+		{"an old leader has stored the default", []string{"0.4.0", ""}, has("", ""), has("0.4.0", "0.4.0")},
+		{"CONFIG SET has turned it on", []string{"", ""}, has("0.4.0", ""), nil},
+		{"CONFIG SET has turned it off", []string{"0.4.0", "0.4.0"}, has("", "0.4.0"), nil},
+		{"one node has lost its flag", []string{"", "0.4.0"}, has("0.4.0", "0.4.0"), nil},
+		{"all have", []string{"", ""}, has("0.4.0", "0.4.0"), has("", "")},
+	} {
+		s := State{Map: ring.NewMap(), Self: "0", Level: feature.ValueTypes, Nodes: map[ring.NodeID]Liveness{}}
+		s.Map.Settings = tc.was
+		for i, flag := range tc.flags {
+			id := ring.NodeID(strconv.Itoa(i))
+			s.Map.Nodes = append(s.Map.Nodes, ring.Node{ID: id})
+			s.Nodes[id] = Liveness{Report: &Report{Settings: map[string]string{PreserveDowngradeSetting: flag}}}
+		}
+		var got []ring.Setting
+		for _, c := range s.reconcileSettings() {
+			got = append(got, c.(ring.SetSetting).Setting)
+		}
+		if !slices.Equal(got, tc.want) {
+			t.Errorf("%s: changes %v, want %v", tc.name, got, tc.want)
+		}
+	}
+}

@@ -8,7 +8,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-const tooNew = "ERR this 'set' command is unavailable until all nodes are upgraded"
+const tooNew = "ERR this 'set' command is unavailable until all nodes are upgraded and preserve-downgrade is off"
 
 func setIfScript(key string) string {
 	return "return redis.call('set', '" + key + "', 'new', 'ifeq', 'old')"

@@ -43,6 +43,6 @@ func TestVirtualStatusProbe(t *testing.T) {
 		c.Want("CLUSTER STATUS PROBE", "-CLUSTERDOWN a primary is not responding|")
 		c.Want("CLUSTER STATUS PROBE x", "-ERR syntax error|")
 		nd.SetLevel(feature.Baseline)
-		c.Want("CLUSTER STATUS PROBE", "-ERR this 'cluster|status' command is unavailable until all nodes are upgraded|")
+		c.Want("CLUSTER STATUS PROBE", "-ERR this 'cluster|status' command is unavailable until all nodes are upgraded and preserve-downgrade is off|")
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 
 	"github.com/ringcache/ringcache/internal/config"
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/storage/journal"
 	"github.com/ringcache/ringcache/server/internal/storage/persistence"
@@ -39,5 +40,6 @@ func journalConfig(ctl *control.Plane, c *config.Config) persistence.Config {
 	return persistence.Config{
 		On: ctl.AppendOnly(), Policy: fsyncPolicies[ctl.Setting("appendfsync")],
 		RewritePercent: c.AutoAOFRewritePercentage, RewriteMinSize: int64(c.AutoAOFRewriteMinSize), MaxMemory: int64(c.MaxMemory),
+		KeepPlain: ctl.LevelLimit() < feature.JournalCompression,
 	}
 }

@@ -5,15 +5,12 @@ package doctor
 
 import (
 	"fmt"
-	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/internal/humanize"
 	"github.com/ringcache/ringcache/internal/sizing"
-	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command/admin"
 	"github.com/ringcache/ringcache/server/internal/observe/resources"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
@@ -64,6 +61,10 @@ type Node struct {
 	AsideBytes    int64    // the size of all of them
 	RDB           stats.RDBFile
 	RedisFiles    []string // paths of Redis's files that the node has not loaded
+
+	JournalCompressed bool
+	// JournalByRules means that only save rules ask for the journal, and not appendonly yes.
+	JournalByRules bool
 
 	GracePeriod time.Duration // the setting shutdown-grace-period; 0 = unknown
 
@@ -217,53 +218,6 @@ func machines(f *Facts) []Finding {
 		return []Finding{{Result: OK, Text: "All nodes are on one machine, so they fail together."}}
 	}
 	return nil
-}
-
-func versions(f *Facts) []Finding { return append(mixedVersions(f), heldLevel(f)...) }
-
-// heldLevel looks for dead members that keep the cluster below the protocol level of all others.
-func heldLevel(f *Facts) (list []Finding) {
-	var live []int
-	for i := range f.Status.Nodes {
-		if n := &f.Status.Nodes[i]; n.State != client.StateDown {
-			live = append(live, n.Level)
-		}
-	}
-	if len(live) == 0 {
-		return nil
-	}
-	possible := slices.Min(live)
-	for i := range f.Status.Nodes {
-		if n := &f.Status.Nodes[i]; n.Level > 0 && n.Level < possible {
-			list = append(list, Finding{
-				Result: Problem, Nodes: []string{n.Addr},
-				Text:   fmt.Sprintf("This dead member holds the protocol level at %d instead of %d, so newer features stay off.", n.Level, possible),
-				Action: fmt.Sprintf("Upgrade and start the node, or run `cachectl remove %s`.", ring.NodeID(n.ID).Short()),
-			})
-		}
-	}
-	return list
-}
-
-func mixedVersions(f *Facts) []Finding {
-	by := map[string][]string{}
-	for i := range f.Nodes {
-		by[f.Nodes[i].Version] = append(by[f.Nodes[i].Version], f.Nodes[i].Addr)
-	}
-	if len(f.Older) > 0 {
-		by["an older version"] = f.Older
-	}
-	if len(by) < 2 {
-		return nil
-	}
-	var each []string
-	for _, v := range slices.Sorted(maps.Keys(by)) {
-		each = append(each, v+" on "+humanize.ShortList(by[v]))
-	}
-	return []Finding{{
-		Result: Problem, Text: "Nodes run different versions: " + strings.Join(each, "; ") + ".",
-		Action: "Finish the upgrade. New features become available once every node is upgraded.",
-	}}
 }
 
 // noticedSkew is the least clock skew that gets a note. Keys expire by their primary's clock.

@@ -22,6 +22,7 @@ type Persistence struct {
 	Failures         uint64
 	Throttled        time.Duration // how long writes were held for a compaction
 	AsideBytes       int64         // of the journals that were set aside
+	Compressed       bool          // the journal may have compressed blocks
 
 	Changes uint64 // to the keyspace, since the node's start
 

@@ -125,7 +125,7 @@ func (f *files) remove() error {
 	if err != nil {
 		return err
 	}
-	f.stored = nil
+	f.setStored(nil)
 	f.obsolete.Store(false)
 	if err := f.detach(); err != nil || len(names) == 0 {
 		return err

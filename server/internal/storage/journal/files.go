@@ -33,6 +33,7 @@ type files struct {
 	total      atomic.Int64
 	space      spaceGauge
 	compressor compressor
+	compressed atomic.Bool // a stored segment may have compressed blocks
 
 	checkpoint checkpoint
 	progress   atomic.Uint32 // that of checkpoint, for other goroutines
@@ -40,6 +41,11 @@ type files struct {
 }
 
 func (f *files) head() *segment { return &f.segments[len(f.segments)-1] }
+
+func (f *files) setStored(segments []segment) {
+	f.stored = segments
+	f.compressed.Store(anyCompressed(segments))
+}
 
 // write appends a block, whose header it fills in.
 func (f *files) write(block []byte) error {
@@ -135,10 +141,10 @@ func (f *files) closeSegment() {
 func (f *files) writeManifest() error {
 	m := manifest{Node: f.node, Incarnations: []uint64{f.incarnation}, Segments: f.segments, Checkpoint: f.checkpoint}
 	if err := m.write(f.dir); err != nil {
-		f.stored = append(f.stored, f.segments...)
+		f.setStored(append(f.stored, f.segments...))
 		return err
 	}
-	f.stored = slices.Clone(f.segments)
+	f.setStored(slices.Clone(f.segments))
 	f.unmarkGarbage()
 	return nil
 }

@@ -362,6 +362,7 @@ type Status struct {
 	Pressure   Pressure
 	Checkpoint uint16 // progress of an unfinished compaction, or 0
 	Unfinished int64  // the part of Bytes that was written since that began
+	Compressed bool   // it may have compressed blocks
 }
 
 // Status returns the current status.
@@ -371,7 +372,7 @@ func (j *Journal) Status() Status {
 	now := clock.Mono()
 	s := Status{Counters: j.mu.counters, State: j.State(), Incomplete: j.mu.mode == Failed, Bytes: j.files.total.Load(), Buffered: j.mu.bytes}
 	s.Space, s.Pressure, s.Checkpoint = j.files.space.load(), j.Pressure(), uint16(j.files.progress.Load())
-	s.Unfinished = j.files.unfinished()
+	s.Unfinished, s.Compressed = j.files.unfinished(), j.files.compressed.Load()
 	if s.Pressure&HoldWrites != 0 {
 		s.Throttled += now - j.mu.pressureAt
 	}

@@ -87,9 +87,13 @@ func (m *manifest) addIncarnation(incarnation uint64) {
 	m.Incarnations = append(m.Incarnations, incarnation)
 }
 
+func anyCompressed(segments []segment) bool {
+	return slices.ContainsFunc(segments, func(s segment) bool { return s.Compressed })
+}
+
 // version returns the oldest format that can describe the journal.
 func (m *manifest) version() int {
-	if slices.ContainsFunc(m.Segments, func(s segment) bool { return s.Compressed }) {
+	if anyCompressed(m.Segments) {
 		return Version
 	}
 	return plainVersion

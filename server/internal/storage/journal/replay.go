@@ -52,7 +52,8 @@ func (f *files) open(newMember bool, formerNode string) (stored *Stored, damage,
 	if m.Checkpoint.index(m.Segments) >= 0 {
 		f.setCheckpoint(m.Checkpoint, m.Segments)
 	}
-	f.stored, stored = m.Segments, &Stored{Incarnations: m.Incarnations}
+	f.setStored(m.Segments)
+	stored = &Stored{Incarnations: m.Incarnations}
 	for i := range m.Segments {
 		f.last = max(f.last, m.Segments[i].Number)
 		if file, err := f.dir.Open(m.Segments[i].name()); err == nil { // replay reports the errors

@@ -94,11 +94,13 @@ func (b *budget) worthwhile(u *usage) bool {
 func (b *budget) awaitsCompression() bool { return b.compress && b.sizes.compression == 0 }
 
 // chooseFormat turns compression on or off. other is the bytes by which other files are about to grow.
+//
+// Config.KeepPlain does not stop a compression that has begun. That would fill the disk, and allow no downgrade either.
 func (b *budget) chooseFormat(u *usage, other int64) {
 	plain := b.plainSize(u.memory)
 	switch forWrites := u.freeAbove(writeReserves) + u.size() - other - 2*plain; {
 	case forWrites < plain/compressBelow:
-		b.compress = true
+		b.compress = b.compress || u.Compressed || !u.KeepPlain
 	case forWrites > plain/plainAbove:
 		b.compress = false
 	}

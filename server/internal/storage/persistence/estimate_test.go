@@ -53,6 +53,16 @@ func TestOnlySmallDisksAreCompressed(t *testing.T) {
 	}
 }
 
+func TestKeepPlainOnlyPreventsTheFirstCompression(t *testing.T) {
+	for _, compressed := range []bool{false, true} {
+		m := newModel(0)
+		m.u.KeepPlain, m.u.Compressed, m.u.Free = true, compressed, 230*megabyte-m.u.Bytes
+		if m.after(time.Millisecond); m.b.compress != compressed {
+			t.Errorf("compression is %v, and was %v before the node started", m.b.compress, compressed)
+		}
+	}
+}
+
 // The disk has what SpaceNeeded asks for, less the RDB file.
 func TestSpaceNeededLastsUnderOverwrites(t *testing.T) {
 	data := DataSize{Keys: 10_000, PlainBytes: 100 * megabyte, FileBytes: 23 * megabyte}

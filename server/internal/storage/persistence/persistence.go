@@ -25,6 +25,7 @@ type Config struct {
 	RewritePercent int   // auto-aof-rewrite-percentage; 0 means no automatic compaction
 	RewriteMinSize int64 // auto-aof-rewrite-min-size, in bytes
 	MaxMemory      int64 // bytes, or 0
+	KeepPlain      bool  // preserve-downgrade names a release that cannot read a compressed journal
 }
 
 // Options configure a [Manager].

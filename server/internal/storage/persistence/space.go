@@ -35,6 +35,9 @@ func (s *supervisor) regulate(use func(*budget, *usage)) {
 		s.fullSince.Store(int64(u.now))
 		s.opt.Logger.Error("the disk is too full to compact the journal: slots with replicas fail over, and the others accept only deletions",
 			"free", u.Free, "needed", b.needed(&u, u.memory)+writeReserves*u.Reserve, "journal", u.Bytes, "set_aside", u.Aside)
+		if u.KeepPlain && !b.compress {
+			s.opt.Logger.Warn("preserve-downgrade keeps the journal plain; without it, the node would compress the journal to save space")
+		}
 	default:
 		s.fullSince.Store(0)
 		s.opt.Logger.Info("the disk has enough space again", "free", u.Free)

@@ -3,6 +3,7 @@ package boot
 import (
 	"os"
 
+	"github.com/ringcache/ringcache/internal/config"
 	"github.com/ringcache/ringcache/server/internal/observe/advice"
 	"github.com/ringcache/ringcache/server/internal/observe/doctor"
 	"github.com/ringcache/ringcache/server/internal/observe/resources"
@@ -29,7 +30,12 @@ func recordResources(w runningNode) (stop func()) {
 		GracePeriod:   w.settings.Load().GracePeriod.Std(),
 		JournalByRules: w.settings.Load().Save != "" && !w.settings.Load().ChoseAOF,
 		WantedClients: func() int { return w.settings.Load().MaxClients },
+		Choices:        func() doctor.Choices { return doctorChoices(w.settings.Load()) },
 		JournalsAside: journal.Dir(journalPath(w.settings.Load().DataDir())).ListAside, RedisFiles: w.redisFiles, RDBPath: w.rdbPath,
 	})
 	return recorder.Stop
+}
+
+func doctorChoices(c *config.Config) doctor.Choices {
+	return doctor.Choices{AsyncAcks: c.Acks == config.AcksPrimary, AtomicMultiKey: c.AtomicMultiKey == config.Yes, ServesHTTP: c.HTTPPort != 0}
 }

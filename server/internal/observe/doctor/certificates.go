@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -10,6 +11,13 @@ const (
 	expiryNote    = 30 * 24 * time.Hour
 	expiryProblem = 7 * 24 * time.Hour
 )
+
+func tlsText(f *Facts) string {
+	if slices.ContainsFunc(f.Nodes, func(n Node) bool { return len(n.TLS.Certificates) > 0 }) {
+		return "No TLS certificate expires within 30 days."
+	}
+	return "TLS is off: keys and passwords cross the network in plain text."
+}
 
 func certificates(f *Facts) []Finding {
 	list := f.checkNodes(Problem, "Fix the files before the node restarts. The previous certificates stay in use until then.", func(n *Node) string {

@@ -1,4 +1,4 @@
-// Package doctor checks a cluster's machines, settings and replica placement against the operations guide.
+// Package doctor checks a cluster's machines, settings and replica placement against docs/production.md.
 //
 // [Examine] is a pure function of [Facts]; only view.go contacts nodes. Load-related checks belong in package advice.
 package doctor
@@ -62,6 +62,8 @@ type Node struct {
 	RDB           stats.RDBFile
 	RedisFiles    []string // paths of Redis's files that the node has not loaded
 
+	Choices *Choices // nil from nodes up to 0.4.0
+
 	JournalCompressed bool
 	// JournalByRules means that only save rules ask for the journal, and not appendonly yes.
 	JournalByRules bool
@@ -76,11 +78,12 @@ func Examine(f *Facts) (all []Finding) {
 	for _, check := range []struct {
 		name   string
 		run    func(*Facts) []Finding
-		okText string
+		okText string // for when run finds nothing
 	}{
 		{"nodes", nodes, fmt.Sprintf("All %d nodes respond.", len(f.Nodes))},
 		{"links", func(*Facts) []Finding { return nil }, "No node reports a cut or slow link."},
 		{"slots", slots, "All slots are served and fully replicated."},
+		{"durability", durability, "A write is acknowledged once its in-sync replicas have it."},
 		{"zones", zones, "Each slot's primary and replicas are spread across zones."},
 		{"machines", machines, "Replicas and voters are spread across machines."},
 		{"versions", versions, "All responding nodes run the same version."},
@@ -88,11 +91,14 @@ func Examine(f *Facts) (all []Finding) {
 		{"open-files", openFiles, "The open file limit is high enough for maxclients."},
 		{"overcommit", overcommit, "No host has vm.overcommit_memory set to 2."},
 		{"memory", memory, "maxmemory fits the hosts' memory and the data."},
+		{"eviction", eviction, ""},
+		{"atomicity", atomicity, ""},
 		{"shutdown", gracePeriods, "No node's shutdown-grace-period is too short to hand off its data."},
 		{"disk", disk, "All nodes can write to their data directories."},
 		{"journal", journals, journalsText(f)},
-		{"tls", certificates, "No TLS certificate expires within 30 days."},
+		{"tls", certificates, tlsText(f)},
 		{"passwords", passwords, "No node accepts remote connections without a password."},
+		{"monitoring", monitoring, "All nodes serve metrics and health checks."},
 	} {
 		found := withProblems(check.run(f), f, check.name)
 		if len(found) == 0 {

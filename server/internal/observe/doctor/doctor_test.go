@@ -2,6 +2,10 @@ package doctor
 
 import (
 	"fmt"
+	"maps"
+	"os"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -26,6 +30,51 @@ func healthy() *Facts {
 		})
 	}
 	return f
+}
+
+func setPolicy(f *Facts, policy string) {
+	for i := range f.Nodes {
+		f.Nodes[i].Policy = policy
+	}
+}
+
+func TestChoicesAreStated(t *testing.T) {
+	for want, change := range map[string]func(*Facts){
+		"a full node rejects writes":   func(*Facts) {},
+		"evicts any key (allkeys-lfu)": func(f *Facts) { setPolicy(f, "allkeys-lfu") },
+		"evicts keys with a TTL":       func(f *Facts) { setPolicy(f, "volatile-lru") },
+		"because maxmemory is not set": func(f *Facts) { f.Nodes = f.Nodes[:1]; f.Nodes[0].MemoryLimit = 0 },
+		"are not atomic across slots":  func(f *Facts) { f.Nodes[0].Choices = &Choices{} },
+		"are atomic across slots":      func(f *Facts) { f.Nodes[0].Choices = &Choices{AtomicMultiKey: true} },
+		"No write waits for a replica": func(f *Facts) { f.Status.Replicas = 0 },
+		"TLS is off":                   func(*Facts) {},
+	} {
+		f := healthy()
+		change(f)
+		if !slices.ContainsFunc(Examine(f), func(one Finding) bool { return one.Result == OK && strings.Contains(one.Text, want) }) {
+			t.Errorf("no finding says %q", want)
+		}
+	}
+}
+
+// The production checklist names a check for some of its items. It must name each check, and no other.
+func TestChecklistNamesEveryCheck(t *testing.T) {
+	page, err := os.ReadFile("../../../../docs/production.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	named, checks := map[string]bool{}, map[string]bool{}
+	for _, cell := range regexp.MustCompile("(?m)\\| (`[a-z`, -]+`) \\|$").FindAllSubmatch(page, -1) {
+		for name := range strings.SplitSeq(string(cell[1]), ", ") {
+			named[strings.Trim(name, "`")] = true
+		}
+	}
+	for _, one := range Examine(healthy()) {
+		checks[one.Check] = true
+	}
+	if !maps.Equal(named, checks) {
+		t.Errorf("the page names %v, but the checks are %v", slices.Sorted(maps.Keys(named)), slices.Sorted(maps.Keys(checks)))
+	}
 }
 
 func TestExamine(t *testing.T) {
@@ -146,7 +195,14 @@ func TestExamine(t *testing.T) {
 			}, nil,
 		},
 		"nodes share a machine": {func(f *Facts) { f.Nodes[0].Addr, f.Nodes[1].Addr = "h:1", "h:2" }, []string{"note memory [h:1 h:2] The 2 nodes"}},
-		"a full cache":          {func(f *Facts) { f.Nodes[0].MemoryLimit, f.Nodes[0].Policy = 200<<20, "allkeys-lru" }, nil},
+		"a full cache":          {func(f *Facts) { setPolicy(f, "allkeys-lru"); f.Nodes[0].MemoryLimit = 200 << 20 }, []string{"note durability [a] The cache is too full"}},
+		"a full cache with two replicas": {func(f *Facts) { setPolicy(f, "allkeys-lru"); f.Nodes[0].MemoryLimit, f.Status.Replicas = 200<<20, 2 }, nil},
+		"different policies": {func(f *Facts) { f.Nodes[1].Policy = "allkeys-lru" }, []string{"note eviction [] Nodes have different eviction policies: allkeys-lru on b; noeviction on a, c."}},
+		"choices": {
+			func(f *Facts) {
+				f.Nodes[0].Choices, f.Nodes[1].Choices = &Choices{AsyncAcks: true, ServesHTTP: true}, &Choices{AtomicMultiKey: true}
+			}, []string{"note durability [a] With acks primary", "note atomicity [a]", "note monitoring [b]"},
+		},
 		"disk":                  {func(f *Facts) { f.Status.Nodes[0].Disk = "full" }, []string{"problem disk [a]"}},
 		"user edits":            {func(f *Facts) { f.Status.Nodes[0].UserEditsPending = true }, []string{"problem passwords [a]"}},
 		"open":                  {func(f *Facts) { f.Status.Nodes[0].Open, f.Status.Nodes[1].OpenBus = true, true }, []string{"problem passwords [a]", "problem passwords [b]"}},

@@ -3,7 +3,6 @@ package doctor
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/internal/humanize"
@@ -19,9 +18,32 @@ type member struct {
 	weight, used  int64
 }
 
-// headroom checks that the survivors of a node, machine or zone failure have the memory to rebuild all replicas. With
-// an allkeys policy they eventually evict for that.
+// shortfall is a node that lacks the memory to rebuild its part of the replicas after a failure.
+type shortfall struct {
+	node    *Node
+	failure string // what fails, such as "another zone"
+	after   int64  // the bytes that the node would then hold
+}
+
+// headroom reports the shortfalls of nodes that cannot make up for them by eviction.
 func headroom(f *Facts) (list []Finding) {
+	for _, s := range shortfalls(f) {
+		if s.node.evictsAnyKey() {
+			continue
+		}
+		result := Problem
+		if s.node.Policy != "noeviction" {
+			result = Note // such a cache may be full by design
+		}
+		text := fmt.Sprintf("If %s fails, this node needs %s, which is over %d%% of its maxmemory of %s. Slots could stay under-replicated.",
+			s.failure, humanize.Bytes(s.after), repairPercent, humanize.Bytes(s.node.MemoryLimit))
+		list = addFinding(list, result, s.node.Addr, text, "Raise `maxmemory` above "+humanize.Bytes(s.after*100/repairPercent)+", or add nodes.")
+	}
+	return list
+}
+
+// shortfalls considers the failure of each node, machine and zone.
+func shortfalls(f *Facts) (list []shortfall) {
 	if len(f.Nodes) != len(f.Status.Nodes) || f.Status.Replicas == 0 {
 		return nil
 	}
@@ -41,17 +63,9 @@ func headroom(f *Facts) (list []Finding) {
 			failure, gain = domain, byZone[n.Addr]
 		}
 		after := n.MemoryUsed + gain
-		needed := after * 100 / repairPercent
-		if fits := gain == 0 || n.MemoryLimit == 0 || needed <= n.MemoryLimit; fits || strings.HasPrefix(n.Policy, "allkeys-") {
-			continue
+		if fits := gain == 0 || n.MemoryLimit == 0 || after*100/repairPercent <= n.MemoryLimit; !fits {
+			list = append(list, shortfall{n, failure, after})
 		}
-		result := Problem
-		if n.Policy != "noeviction" {
-			result = Note // such a cache may be full by design
-		}
-		text := fmt.Sprintf("If %s fails, this node needs %s, which is over %d%% of its maxmemory of %s. Slots could stay under-replicated.",
-			failure, humanize.Bytes(after), repairPercent, humanize.Bytes(n.MemoryLimit))
-		list = addFinding(list, result, n.Addr, text, "Raise `maxmemory` above "+humanize.Bytes(needed)+", or add nodes.")
 	}
 	return list
 }

@@ -2,13 +2,10 @@ package doctor
 
 import (
 	"fmt"
-	"maps"
 	"slices"
-	"strings"
 
 	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/internal/feature"
-	"github.com/ringcache/ringcache/internal/humanize"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -49,12 +46,8 @@ func mixedVersions(f *Facts) []Finding {
 	if len(by) < 2 {
 		return nil
 	}
-	var each []string
-	for _, v := range slices.Sorted(maps.Keys(by)) {
-		each = append(each, v+" on "+humanize.ShortList(by[v]))
-	}
 	return []Finding{{
-		Result: Problem, Text: "Nodes run different versions: " + strings.Join(each, "; ") + ".",
+		Result: Problem, Text: "Nodes run different versions: " + listGroups(by) + ".",
 		Action: "Finish the upgrade. New features become available once every node is upgraded.",
 	}}
 }

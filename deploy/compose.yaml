@@ -3,6 +3,8 @@
 #   docker compose -f deploy/compose.yaml up -d --wait                # localhost:7000, dashboard at localhost:8000
 #   docker compose -f deploy/compose.yaml --profile monitoring up -d  # adds Grafana at localhost:3000
 #
+# A full node evicts any key. For queues, locks or sessions, set MAXMEMORY_POLICY=noeviction.
+#
 # Use Compose 2.29 or later. compose.secure.yaml adds TLS and users, compose.persistence.yaml adds persistence, and
 # compose.sentinel.yaml adds Sentinel.
 #
@@ -28,7 +30,7 @@ x-node: &node
     - --cluster-preferred-endpoint-type=${ENDPOINT_TYPE:-hostname}
     - --http-port=8000
     - --maxmemory=256mb # a mem_limit must be 384m or more
-    - --maxmemory-policy=allkeys-lru
+    - --maxmemory-policy=${MAXMEMORY_POLICY:-allkeys-lru}
   restart: unless-stopped
   stop_grace_period: 30s # must exceed shutdown-timeout (25 s), and the time that a node needs to hand off its keys
   read_only: true

@@ -33,6 +33,7 @@ autoRemoveAfter: 5m
 settings:
   replicas: 1
   auto-rebalance: true
+  # By default a full node evicts any key. Use noeviction for queues, locks and sessions.
   # auto is allkeys-density, or allkeys-lru in a cluster that was created without auto, as by an older chart.
   maxmemory-policy: auto
 extraEnv: []

@@ -276,6 +276,35 @@ func TestAdviceAboutOneNode(t *testing.T) {
 	}
 }
 
+func TestAdviceNamesBlockingScript(t *testing.T) {
+	c := adviceCluster(t)
+	script := redis.NewScript(`for _, key in ipairs(redis.call('keys', ARGV[1])) do redis.call('del', key) end return 1`)
+	if err := script.Eval(t.Context(), c.Nodes[0].Client(), nil, "session:*").Err(); err != nil {
+		t.Fatal(err)
+	}
+	if a := awaitAdvice(t, c.Nodes[1], "blocking-script", nil); !strings.Contains(fmt.Sprint(a.Advice), script.Hash()) {
+		t.Errorf("the advice does not name the script: %+v", a.Advice)
+	}
+}
+
+// As in a job queue, each call of the script needs the reply to the one before.
+func TestAdviceNamesHashTag(t *testing.T) {
+	c := adviceCluster(t)
+	cl := c.Nodes[0].Client()
+	run := func(queue string) {
+		for range 150 {
+			mustDo(t, cl, "eval", `local n = 0 for _, key in ipairs(KEYS) do n = redis.call('incrby', key, n % 7 + 1) end return n`, 5,
+				queue+":id", queue+":wait", queue+":active", queue+":events", queue+":meta")
+		}
+	}
+	run("{jobs}:tagged")
+	awaitAdvice(t, c.Nodes[1], "", nil)
+	run("jobs:mail")
+	if a := awaitAdvice(t, c.Nodes[1], "hash-tag", nil); !strings.Contains(fmt.Sprint(a.Advice), "{jobs:mail}") {
+		t.Errorf("the advice does not name the tag: %+v", a.Advice)
+	}
+}
+
 // The doctor passes a healthy cluster, and finds a node with a low open-file limit from any other node.
 func TestDoctor(t *testing.T) {
 	c := adviceCluster(t, "--maxclients", "200")

@@ -8,6 +8,7 @@ import (
 	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
 	"github.com/ringcache/ringcache/server/internal/scripting/registry"
 	"github.com/ringcache/ringcache/server/internal/storage/overhead"
 	"github.com/ringcache/ringcache/server/internal/transaction/longscript"
@@ -76,6 +77,9 @@ func (s *Server) newScriptRegistry() *registry.Registry {
 	}
 	return registry.New(opt)
 }
+
+// ScriptCosts returns the scripts that have recently been costly on this node.
+func (s *Server) ScriptCosts() stats.ScriptCosts { return s.router.LongScripts.Costs() }
 
 func (s *Server) newLongScripts() *longscript.Runner {
 	return &longscript.Runner{

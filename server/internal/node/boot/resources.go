@@ -23,7 +23,7 @@ func recordResources(w runningNode) (stop func()) {
 	resources.Register(w.topics, recorder, capacity, w.control.Level)
 	advice.Register(w.topics, advice.Source{
 		Node: w.server.Node(), Recorder: recorder, Capacity: capacity, AwaitLoops: w.server.AwaitLoops,
-		KeyRateShare: w.server.KeyRateShare, KeySamples: w.server.KeySamples, Keyspace: w.keyspace,
+		KeyRateShare: w.server.KeyRateShare, KeySamples: w.server.KeySamples, Keyspace: w.keyspace, Scripts: w.server.ScriptCosts,
 	})
 	doctor.Register(w.topics, doctor.Source{
 		Node: w.server.Node(), Root: root, OpenFiles: w.server.OpenFiles(), Capacity: capacity,

@@ -14,6 +14,7 @@ import (
 	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/internal/humanize"
 	"github.com/ringcache/ringcache/server/internal/observe/resources"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
@@ -80,6 +81,8 @@ type NodeStats struct {
 	Forecast    *store.Forecast            // nil from older nodes
 	Compression *store.CompressionEstimate // nil from those too, and while value-compression is on
 
+	Scripts stats.ScriptCosts
+
 	Now    resources.Sample // latest sample
 	Recent Recent
 	Growth struct{ Memory, Processor, Clients Trend }
@@ -106,7 +109,10 @@ type Slot struct {
 // Evaluate applies all rules and returns the advice, most urgent first. The result is never nil.
 func Evaluate(c *Cluster) []Advice {
 	all := []Advice{}
-	for _, rule := range []func(*Cluster) []Advice{unreachableNodes, memory, hitRate, compression, hotSpots, slowNodes, processor, clients, unevenSlots, unevenLoad, unevenMemory, unevenClients, disk} {
+	for _, rule := range []func(*Cluster) []Advice{
+		unreachableNodes, memory, hitRate, compression, hotSpots, blockingScripts, untaggedScripts, slowNodes, processor, clients,
+		unevenSlots, unevenLoad, unevenMemory, unevenClients, disk,
+	} {
 		all = append(all, rule(c)...)
 	}
 	slices.SortStableFunc(all, func(a, b Advice) int { return cmp.Compare(a.Severity.rank(), b.Severity.rank()) })

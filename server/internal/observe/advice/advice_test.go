@@ -62,6 +62,18 @@ func compressible(saving int64) *store.CompressionEstimate {
 
 func fullOfReplicas(_ *Cluster, _, b *Node) { b.Volatile, b.Now.Keys, b.Now.MemoryUsed = true, 0, gb }
 
+func blocking(d time.Duration) change {
+	return everywhere(func(n *Node) {
+		n.Scripts.Blocking = []stats.BlockingScript{{Script: "ab12", Command: "keys", Runs: 2, Total: 2 * d, Longest: d}}
+	})
+}
+
+func untagged(runs int) change {
+	return func(_ *Cluster, _, b *Node) {
+		b.Scripts.Untagged = []stats.UntaggedScript{{Script: "ab12", Prefix: "bull:mail", Runs: runs, RoundTrips: 6 * runs}}
+	}
+}
+
 func TestNoFalseAlarm(t *testing.T) {
 	idle := everywhere(func(n *Node) { n.Recent, n.SlotOps, n.HotSlots, n.Now.Ops = Recent{}, 0, nil, 0 })
 	for name, change := range map[string]change{
@@ -97,6 +109,8 @@ func TestNoFalseAlarm(t *testing.T) {
 		"a zone far away":              func(_ *Cluster, _, b *Node) { b.Zone, b.RoundTrip = "far", 50*time.Millisecond },
 		"few slots in a rebalance":     both(fewSlots, func(c *Cluster, _, _ *Node) { c.Moving = true }),
 		"replicas with TTLs":           both(fullOfReplicas, func(_ *Cluster, a, _ *Node) { a.Evicts = true }),
+		"keys that rarely meet":        untagged(minUntaggedRuns - 1),
+		"a queue on a single node":     both(untagged(500), func(c *Cluster, _, _ *Node) { c.Nodes = c.Nodes[1:2] }),
 		"one node has no clients":      func(_ *Cluster, a, _ *Node) { a.Now.Clients = 0 },
 	} {
 		c := healthy()
@@ -115,6 +129,9 @@ func TestSituations(t *testing.T) {
 		says   string // expected substrings, separated by |
 	}{
 		"memory grows": {growing, "warning memory-growing b", "in about 42 min|400MB of 1GB|15MB per minute|15 min|rejects writes|`maxmemory` to `2048mb` on this node"},
+		"a script locks all slots briefly": {blocking(200 * time.Millisecond), "info blocking-script ", `Script "ab12" blocks|calls "keys"|Runs: 6|UNLINK`},
+		"a script locks them for long":     {blocking(3 * time.Second), "warning blocking-script ", "longest took 3"},
+		"a queue without a tag":            {untagged(500), "info hash-tag ", `"bull:mail"|500 runs|6.0 rounds|"{bull:mail}"`},
 		"memory grows everywhere": {
 			both(everywhere(func(n *Node) { n.Growth.Memory = Trend{mb / 8, time.Hour} }), growing), "warning memory-growing b", "Also affected: a, c.",
 		},

@@ -53,6 +53,7 @@ type Source struct {
 	Capacity   func() resources.Capacity
 	AwaitLoops func() // returns when every event loop has run an iteration
 	Keyspace   *store.Keyspace
+	Scripts    func() stats.ScriptCosts
 	// KeyRateShare returns the fraction of their true rate reported for a slot's hot keys; below 1 for a new slot.
 	KeyRateShare func(slot int) float64
 	// KeySamples estimates how many key accesses have been sampled in a slot with the given request rate.
@@ -153,7 +154,7 @@ func stalled(ctx context.Context, awaitLoops func()) float64 {
 
 func (s Source) nodeStats() NodeStats {
 	own := s.Node.Stats()
-	f := NodeStats{Capacity: s.Capacity(), Forecast: own.Forecast}
+	f := NodeStats{Capacity: s.Capacity(), Forecast: own.Forecast, Scripts: s.Scripts()}
 	f.Evicts, f.Volatile = evicts(own)
 	if s.Keyspace.Compression() != store.CompressAll {
 		f.Compression = new(s.Keyspace.EstimateCompression())
@@ -198,9 +199,13 @@ func evicts(st stats.Snapshot) (can, volatile bool) {
 	return strings.HasPrefix(st.EvictionPolicy, "allkeys") || volatile && expiring > 0 && 10*expiring >= keys, volatile
 }
 
-// keyText quotes a key for display. It also escapes spaces and backquotes, which affect line wrapping.
+// quoted quotes a client's text for display. It also escapes spaces and backquotes, which affect line wrapping.
+func quoted(text string) string {
+	return strings.NewReplacer(" ", `\x20`, "`", `\x60`).Replace(strconv.Quote(text))
+}
+
 func keyText(k *stats.HotKey) string {
-	text := strings.NewReplacer(" ", `\x20`, "`", `\x60`).Replace(strconv.Quote(string(k.Key)))
+	text := quoted(string(k.Key))
 	if k.Length > len(k.Key) {
 		text += "..."
 	}

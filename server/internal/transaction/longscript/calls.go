@@ -1,6 +1,8 @@
 package longscript
 
 import (
+	"time"
+
 	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/scripting/engine"
@@ -81,6 +83,9 @@ func (a *attempt) send(c *call) []byte {
 	}
 	if a.withholds {
 		planner.SetSpeculative(plan)
+	}
+	if c.Row.Route == command.AllPrimaries && a.cost.command == "" {
+		a.cost.command, a.cost.lockedAt = c.Row.Name, time.Now()
 	}
 	reply := a.await(plan, c)
 	a.allLocked = a.allLocked || c.Row.Route == command.AllPrimaries && !resp.IsError(reply)

@@ -7,5 +7,5 @@
 // A script waits for a call only if it needs the reply (calls.go) and can neither guess it (guess.go) nor predict it
 // (predict.go). Other calls are sent in batches, and their replies checked then (batch.go).
 //
-// Short scripts may share a commit with other requests (member.go).
+// Short scripts may share a commit with other requests (member.go). Costly ones are remembered (costs.go).
 package longscript

@@ -33,6 +33,7 @@ func (a *attempt) next(results [][]byte) []txn.Step {
 		case a.wrong:
 			return a.restart()
 		case a.undo:
+			a.recordCost()
 			a.rate(evictionPenalty)
 			return nil
 		case a.shared && !a.inline:
@@ -42,6 +43,7 @@ func (a *attempt) next(results [][]byte) []txn.Step {
 		case p.plan != nil:
 			steps = a.nextOfPlan(results)
 		case a.ended:
+			a.recordCost()
 			a.rate(-1)
 			a.learn()
 			return nil
@@ -61,6 +63,7 @@ func (a *attempt) next(results [][]byte) []txn.Step {
 			return txn.Later
 		}
 		if len(steps) > 0 {
+			a.cost.roundTrips++
 			planFollows := p.flushes && p.plan != nil
 			for i := range steps {
 				steps[i].Final = p.final && !planFollows

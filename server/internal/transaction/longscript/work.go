@@ -28,6 +28,7 @@ type Runner struct {
 
 	inlineCtx *command.Ctx // driver only
 	history   history      // driver only
+	costs     costs
 }
 
 // Work is the txn.Work of a long-running script, or of a MULTI that calls scripts.
@@ -156,6 +157,7 @@ type attempt struct {
 	cancelled chan struct{} // closed by cancel; nil without a goroutine
 	once      sync.Once
 	membership
+	cost runCost
 
 	// These fields belong to the script until it is done.
 	script    command.LongScript

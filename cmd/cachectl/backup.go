@@ -25,6 +25,7 @@ type backupCmd struct {
 	Keep *int `placeholder:"N" help:"Keep N backups: the newest as FILE, and older ones as FILE.TIME. Implies --strict. Default for a regular file: RINGCACHE_BACKUP_KEEP."`
 	shrinkFlags
 	SpoolDir string `placeholder:"DIR" predictor:"file" help:"Directory for temporary files. Default: that of the file; with -, the temporary directory."`
+	Yield    bool   `help:"Never slow down clients' writes. The backup then fails if they keep outpacing it."`
 }
 
 func (*backupCmd) Help() string {
@@ -149,7 +150,7 @@ func (c *backupCmd) write(e *env, stdout io.Writer, r *backupReport) error {
 	if err != nil {
 		return err
 	}
-	b := &backup.Backup{Target: transfer.NewTarget(e.addr, e.login, status), SpoolDir: cmp.Or(c.SpoolDir, out.dir), Warn: r.warner(e)}
+	b := &backup.Backup{Target: transfer.NewTarget(e.addr, e.login, status), SpoolDir: cmp.Or(c.SpoolDir, out.dir), Warn: r.warner(e), Yield: c.Yield}
 	defer b.Close()
 	defer e.showBackup(b)()
 	r.Result, err = b.Capture(e.ctx)

@@ -271,7 +271,7 @@ func TestBackupCommandsRefuseBadInput(t *testing.T) {
 	for command, want := range map[string]string{
 		"BACKUP-OPEN b @ 0": "syntax", "BACKUP-OPEN b nobody 1": "NOSTREAM", "BACKUP-READ b @ 2 0": "NOSTREAM",
 		"BACKUP-READ b @ 1 -1": "offset", "BACKUP-READ b @ 1 99999999999": "offset", "BACKUP-READ b @ 1 x": "integer",
-		"BACKUP-OPEN b @ 1 REPLICAS": "syntax", "BACKUP-OPEN b @ 1 PRIMARIES PRIMARIES": "syntax",
+		"BACKUP-OPEN b @ 1 REPLICAS": "syntax", "BACKUP-OPEN b @ 1 YIELD YIELD": "syntax", "BACKUP-OPEN b @ 1 PRIMARIES PRIMARIES": "syntax",
 		"BACKUP-MARK " + strings.Repeat("x", 65): "syntax",
 	} {
 		_, err := c.Do(t.Context(), strings.Fields("CLUSTER "+strings.ReplaceAll(command, "@", id))...)

@@ -34,6 +34,8 @@ type Backup struct {
 	SpoolDir string
 	// Warn reports a fault that the backup works around.
 	Warn func(error)
+	// Yield makes an attempt fail if it cannot keep up with the clients' writes, instead of slowing them down.
+	Yield bool
 
 	// The other exported fields are optional, and for a backup that runs inside a node.
 

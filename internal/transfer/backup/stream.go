@@ -70,14 +70,25 @@ func (s *stream) run(ctx context.Context) {
 
 // open falls back to a snapshot of all slots if a node up to 0.4.0 receives the request.
 func (s *stream) open(ctx context.Context) error {
+	var options []string
 	if s.primariesOnly {
-		if _, err := s.request(ctx, "BACKUP-OPEN", "PRIMARIES"); !strings.HasPrefix(replyText(err), "ERR wrong number of arguments") {
-			return err
-		}
+		options = append(options, "PRIMARIES")
 	}
-	_, err := s.request(ctx, "BACKUP-OPEN")
+	if s.backup.Yield {
+		options = append(options, "YIELD")
+	}
+	_, err := s.request(ctx, "BACKUP-OPEN", options...)
+	switch {
+	case !strings.HasPrefix(replyText(err), "ERR wrong number of arguments"):
+	case s.backup.Yield:
+		err = errCannotYield
+	default:
+		_, err = s.request(ctx, "BACKUP-OPEN")
+	}
 	return err
 }
+
+var errCannotYield = errors.New("--yield needs nodes later than 0.4.0")
 
 func (s *stream) read(ctx context.Context) error {
 	if err := s.open(ctx); err != nil {

@@ -32,6 +32,8 @@ type backupRequest struct {
 	// Nodes up to 0.4.0 neither set nor heed these options, which only save work. So they need no protocol level.
 	Raw           bool `json:"raw,omitempty"`            // send the pieces as an attachment
 	PrimariesOnly bool `json:"primaries_only,omitempty"` // leave replica slots out of the snapshot
+
+	Yield bool `json:"yield,omitempty"` // never slow writes down; nodes up to 0.4.0 do so anyway
 }
 
 type backupReply struct {
@@ -58,7 +60,7 @@ func (s *Server) serveBackup(q backupRequest) (reply backupReply) {
 	var err error
 	switch id := (backupstream.ID{Backup: string(q.Backup), Number: q.Number}); q.Op {
 	case backupOpen:
-		if err = s.backups.Open(id, q.PrimariesOnly); err != nil {
+		if err = s.backups.Open(id, backupstream.Mode{PrimariesOnly: q.PrimariesOnly, Yield: q.Yield}); err != nil {
 			reply.Refusal = "ERR " + err.Error()
 		}
 	case backupRead:
@@ -98,8 +100,8 @@ func (n *node) askBackup(stream admin.BackupStream, q backupRequest) (reply back
 }
 
 // OpenBackup implements admin.Backups.
-func (n *node) OpenBackup(s admin.BackupStream, primariesOnly bool) error {
-	_, err := n.askBackup(s, backupRequest{Op: backupOpen, PrimariesOnly: primariesOnly})
+func (n *node) OpenBackup(s admin.BackupStream, primariesOnly, yield bool) error {
+	_, err := n.askBackup(s, backupRequest{Op: backupOpen, PrimariesOnly: primariesOnly, Yield: yield})
 	return err
 }
 

@@ -17,7 +17,7 @@ type BackupStream struct {
 // Backups is implemented by a [Node] that takes part in backups. Only MarkBackup does not wait for other nodes. Errors
 // are client replies without the leading "-".
 type Backups interface {
-	OpenBackup(s BackupStream, primariesOnly bool) error
+	OpenBackup(s BackupStream, primariesOnly, yield bool) error
 	// ReadBackup returns bytes of a stream from offset on, and the number of slots that its snapshot has.
 	ReadBackup(s BackupStream, offset int64) (pieces [][]byte, copied int, err error)
 	CloseBackup(s BackupStream)
@@ -42,7 +42,7 @@ func backupRows() []*command.Row {
 		}
 	}
 	open := row("backup-open", "Starts a stream of a node's data and changes.", "See [backups](backup.md#protocol).", backupOpen)
-	open.Arity, open.Params = -open.Arity, append(open.Params, command.TokenParam("primaries", "PRIMARIES").Opt())
+	open.Arity, open.Params = -open.Arity, append(open.Params, command.TokenParam("primaries", "PRIMARIES").Opt(), command.TokenParam("yield", "YIELD").Opt())
 	open.Action = func(args [][]byte) command.Action {
 		return command.Action{Name: "backup", Node: string(args[3][:min(len(args[3]), maxBackupArg)])}
 	}
@@ -86,12 +86,19 @@ func withBackupStream(c *command.Ctx, fn func(*command.Ctx, Backups, BackupStrea
 
 func backupOpen(c *command.Ctx, b Backups, s BackupStream) {
 	options := c.Args[5:]
-	primariesOnly := len(options) == 1 && command.IsWord(options[0], "primaries")
-	if len(options) > 0 && !primariesOnly {
+	take := func(word string) bool {
+		found := len(options) > 0 && command.IsWord(options[0], word)
+		if found {
+			options = options[1:]
+		}
+		return found
+	}
+	primariesOnly, yield := take("primaries"), take("yield")
+	if len(options) > 0 {
 		c.Out.Error(resp.ErrSyntax)
 		return
 	}
-	command.ReplyOKOrError(c, b.OpenBackup(s, primariesOnly))
+	command.ReplyOKOrError(c, b.OpenBackup(s, primariesOnly, yield))
 }
 
 func backupRead(c *command.Ctx, b Backups, s BackupStream) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -46,5 +47,26 @@ func TestVirtualBackupUnderSaturatingWrites(t *testing.T) {
 		_, err := job.Capture(c.T.Context())
 		c.Must(err)
 		n.Want("+OK|", set)
+	})
+}
+
+// The same writes do not wait for a backup that yields. They cost it an attempt instead.
+func TestVirtualYieldingBackupSlowsNoWrite(t *testing.T) {
+	checkOnly(t)
+	run(t, 2, settings{"appendonly": "no"}, func(c *cluster) {
+		n := c.nodes[0]
+		set := nodetest.Encode("SET", "key", strings.Repeat("v", 512<<10))
+		hooks := &markHooks{c: c, after: func() {}, before: sync.OnceFunc(func() {
+			for range 160 {
+				n.want("+OK|", set)
+			}
+		})}
+		var warnings string
+		job := &backup.Backup{Target: n.target(distantDialer{hooks}), SpoolDir: c.t.TempDir(), Warn: func(err error) { warnings += err.Error() }, Yield: true}
+		defer job.Close()
+		r, err := job.Capture(c.t.Context())
+		if err != nil || r.Keys != 1 || r.Attempts < 2 {
+			c.t.Errorf("%+v, %v, after the warnings %q", r, err, warnings)
+		}
 	})
 }

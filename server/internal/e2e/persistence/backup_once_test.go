@@ -84,3 +84,13 @@ func (c olderConn) Write(p []byte) (int, error) {
 func TestVirtualBackupThroughOlderNode(t *testing.T) {
 	withBackupData(t, func(c *boottest.Cluster, _ string) { captureBackup(c, olderNode{c}, 1, 2) })
 }
+
+func TestVirtualOlderNodeCannotYield(t *testing.T) {
+	withBackupData(t, func(c *cluster, _ string) {
+		job := &backup.Backup{Target: c.nodes[0].target(olderNode{c}), SpoolDir: c.t.TempDir(), Warn: func(err error) { c.t.Error(err) }, Yield: true}
+		defer job.Close()
+		if _, err := job.Capture(c.t.Context()); err == nil || !strings.Contains(err.Error(), "--yield needs nodes later than 0.4.0") {
+			c.t.Errorf("the backup ends with %v", err)
+		}
+	})
+}

@@ -128,7 +128,7 @@ func TestSituations(t *testing.T) {
 		want   string // severity, kind and node of the only advice
 		says   string // expected substrings, separated by |
 	}{
-		"memory grows": {growing, "warning memory-growing b", "in about 42 min|400MB of 1GB|15MB per minute|15 min|rejects writes|`maxmemory` to `2048mb` on this node"},
+		"memory grows":                     {growing, "warning memory-growing b", "in about 42 min|400MB of 1GB|15MB per minute|15 min|rejects writes|`maxmemory` to `2048mb` on this node"},
 		"a script locks all slots briefly": {blocking(200 * time.Millisecond), "info blocking-script ", `Script "ab12" blocks|calls "keys"|Runs: 6|UNLINK`},
 		"a script locks them for long":     {blocking(3 * time.Second), "warning blocking-script ", "longest took 3"},
 		"a queue without a tag":            {untagged(500), "info hash-tag ", `"bull:mail"|500 runs|6.0 rounds|"{bull:mail}"`},

@@ -194,18 +194,18 @@ func TestExamine(t *testing.T) {
 				inZone("")(f)
 			}, nil,
 		},
-		"nodes share a machine": {func(f *Facts) { f.Nodes[0].Addr, f.Nodes[1].Addr = "h:1", "h:2" }, []string{"note memory [h:1 h:2] The 2 nodes"}},
-		"a full cache":          {func(f *Facts) { setPolicy(f, "allkeys-lru"); f.Nodes[0].MemoryLimit = 200 << 20 }, []string{"note durability [a] The cache is too full"}},
+		"nodes share a machine":          {func(f *Facts) { f.Nodes[0].Addr, f.Nodes[1].Addr = "h:1", "h:2" }, []string{"note memory [h:1 h:2] The 2 nodes"}},
+		"a full cache":                   {func(f *Facts) { setPolicy(f, "allkeys-lru"); f.Nodes[0].MemoryLimit = 200 << 20 }, []string{"note durability [a] The cache is too full"}},
 		"a full cache with two replicas": {func(f *Facts) { setPolicy(f, "allkeys-lru"); f.Nodes[0].MemoryLimit, f.Status.Replicas = 200<<20, 2 }, nil},
-		"different policies": {func(f *Facts) { f.Nodes[1].Policy = "allkeys-lru" }, []string{"note eviction [] Nodes have different eviction policies: allkeys-lru on b; noeviction on a, c."}},
+		"different policies":             {func(f *Facts) { f.Nodes[1].Policy = "allkeys-lru" }, []string{"note eviction [] Nodes have different eviction policies: allkeys-lru on b; noeviction on a, c."}},
 		"choices": {
 			func(f *Facts) {
 				f.Nodes[0].Choices, f.Nodes[1].Choices = &Choices{AsyncAcks: true, ServesHTTP: true}, &Choices{AtomicMultiKey: true}
 			}, []string{"note durability [a] With acks primary", "note atomicity [a]", "note monitoring [b]"},
 		},
-		"disk":                  {func(f *Facts) { f.Status.Nodes[0].Disk = "full" }, []string{"problem disk [a]"}},
-		"user edits":            {func(f *Facts) { f.Status.Nodes[0].UserEditsPending = true }, []string{"problem passwords [a]"}},
-		"open":                  {func(f *Facts) { f.Status.Nodes[0].Open, f.Status.Nodes[1].OpenBus = true, true }, []string{"problem passwords [a]", "problem passwords [b]"}},
+		"disk":       {func(f *Facts) { f.Status.Nodes[0].Disk = "full" }, []string{"problem disk [a]"}},
+		"user edits": {func(f *Facts) { f.Status.Nodes[0].UserEditsPending = true }, []string{"problem passwords [a]"}},
+		"open":       {func(f *Facts) { f.Status.Nodes[0].Open, f.Status.Nodes[1].OpenBus = true, true }, []string{"problem passwords [a]", "problem passwords [b]"}},
 	} {
 		f := healthy()
 		test.change(f)

@@ -9,7 +9,9 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-func versions(f *Facts) []Finding { return slices.Concat(mixedVersions(f), deadOldMembers(f), downgrade(f)) }
+func versions(f *Facts) []Finding {
+	return slices.Concat(mixedVersions(f), deadOldMembers(f), downgrade(f))
+}
 
 // deadOldMembers looks for dead members that keep the cluster below the protocol level of all others.
 func deadOldMembers(f *Facts) (list []Finding) {

@@ -67,6 +67,12 @@ type ID struct {
 	Number int64
 }
 
+// Mode has the options of a stream.
+type Mode struct {
+	PrimariesOnly bool // the snapshot skips the slots of which this node is not the primary at its start
+	Yield         bool // a reader that falls behind loses the stream, instead of slowing writes down
+}
+
 type stream struct {
 	id       ID
 	slots    *ring.SlotSet // of the snapshot
@@ -84,11 +90,13 @@ func New(opt Options) *Manager {
 }
 
 // Open starts a stream, and closes an earlier one of its backup. It does nothing if the stream or a later one is open.
-// With primariesOnly, the snapshot skips the slots of which this node is not the primary now.
-func (m *Manager) Open(id ID, primariesOnly bool) error {
-	slots := ring.EverySlot()
-	if primariesOnly {
+func (m *Manager) Open(id ID, mode Mode) error {
+	slots, holdWrites := ring.EverySlot(), m.opt.Source.HoldWrites
+	if mode.PrimariesOnly {
 		slots = m.opt.Source.PrimarySlots()
+	}
+	if mode.Yield {
+		holdWrites = func(bool) {}
 	}
 	limit := int(max(minBufferBytes, m.opt.MemoryUsed()/bufferDivisor))
 	m.mu.Lock()
@@ -103,7 +111,7 @@ func (m *Manager) Open(id ID, primariesOnly bool) error {
 		old.stop()
 	}
 	ctx, cancel := context.WithCancel(m.opt.Context)
-	s := &stream{id: id, slots: slots, buffer: newBuffer(limit, m.opt.Source.HoldWrites), cancel: cancel}
+	s := &stream{id: id, slots: slots, buffer: newBuffer(limit, holdWrites), cancel: cancel}
 	s.idle = time.AfterFunc(IdleTimeout, func() { m.Close(id) })
 	m.mu.streams[id.Backup] = s
 	m.opt.Go(func() { s.run(ctx, m.opt.Source) })

@@ -102,7 +102,7 @@ func inVirtualTime(t *testing.T, test func(*testing.T, *Manager, *fakeSource)) {
 func TestSnapshotWaitsForItsReader(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, m *Manager, source *fakeSource) {
 		id := ID{"b", 1}
-		_ = m.Open(id, false)
+		_ = m.Open(id, Mode{})
 		<-time.After(IdleTimeout / 2)
 		if _, unread, err := m.find("b").buffer.state(); err != nil || unread > maxUnreadBytes+2*paceBytes {
 			t.Fatalf("%d bytes are unread: %v", unread, err)
@@ -138,7 +138,7 @@ func (f *fakeSource) saturate(b *buffer) {
 func TestSnapshotEndsUnderSaturatingWrites(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, m *Manager, source *fakeSource) {
 		id := ID{"b", 1}
-		_ = m.Open(id, false)
+		_ = m.Open(id, Mode{})
 		synctest.Wait()
 		b := m.find("b").buffer
 		for offset, copied := int64(0), 0; copied < ring.Slots; <-time.After(4 * maxRest) {
@@ -159,14 +159,26 @@ func TestSnapshotEndsUnderSaturatingWrites(t *testing.T) {
 	})
 }
 
+func TestYieldingStreamHoldsNoWrite(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, m *Manager, source *fakeSource) {
+		id := ID{"b", 1}
+		_ = m.Open(id, Mode{Yield: true})
+		synctest.Wait()
+		source.saturate(m.find("b").buffer) // ends at the first hold, or else with the stream
+		if _, _, err := m.Read(id, 0); !errors.Is(err, errOverflow) {
+			t.Errorf("the stream ends with %v", err)
+		}
+	})
+}
+
 func TestStreamsAreLimitedAndTimeOut(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, m *Manager, source *fakeSource) {
 		for i := range MaxBackups + 1 {
-			if err := m.Open(ID{strconv.Itoa(i), 1}, false); errors.Is(err, ErrTooMany) != (i == MaxBackups) {
+			if err := m.Open(ID{strconv.Itoa(i), 1}, Mode{}); errors.Is(err, ErrTooMany) != (i == MaxBackups) {
 				t.Fatal(i, err)
 			}
 		}
-		if err := errors.Join(m.Open(ID{"0", 2}, false), m.Open(ID{"0", 1}, false)); err != nil {
+		if err := errors.Join(m.Open(ID{"0", 2}, Mode{}), m.Open(ID{"0", 1}, Mode{})); err != nil {
 			t.Fatal(err)
 		}
 		m.Close(ID{"0", 1})
@@ -182,7 +194,7 @@ func TestStreamsAreLimitedAndTimeOut(t *testing.T) {
 
 func TestMarkNeedsSnapshotOfItsSlots(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, m *Manager, source *fakeSource) {
-		_ = m.Open(ID{"b", 1}, true)
+		_ = m.Open(ID{"b", 1}, Mode{PrimariesOnly: true})
 		synctest.Wait()
 		slots := source.PrimarySlots()
 		slots.Remove(0)

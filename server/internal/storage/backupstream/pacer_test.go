@@ -12,7 +12,7 @@ import (
 // may. It returns the longest time for which writes were held.
 func readUnderLoad(m *Manager, source *fakeSource, interval time.Duration, total int64) (longest time.Duration, err error) {
 	id, written := ID{"b", 1}, time.Now()
-	_ = m.Open(id, false)
+	_ = m.Open(id, Mode{})
 	b := m.find("b").buffer
 	for offset := int64(maxReadBytes); offset <= total && err == nil; offset += maxReadBytes {
 		for range 4 {

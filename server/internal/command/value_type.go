@@ -111,7 +111,7 @@ func (t *Table) DataLevel(ks *store.Keyspace) (level int) {
 	return level
 }
 
-// ValueTypeOf returns the type of an existing item, or nil for the six core types.
+// ValueTypeOf returns the type of an existing item, or nil for a [CoreType].
 func (t *Table) ValueTypeOf(it store.Item) ValueType {
 	if !it.Type().IsOpaque() {
 		return nil

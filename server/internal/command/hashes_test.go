@@ -18,7 +18,7 @@ func hashContents(it store.Item) string {
 	h := it.Hash()
 	fields := make([]string, 0, h.Stored())
 	h.EachExpiry(func(field, val store.Element, at int64) {
-		fields = append(fields, withLength(field.Str)+"="+withLength(val.Str)+" until "+strconv.FormatInt(at, 10))
+		fields = append(fields, withLength(ElementText(field))+"="+withLength(ElementText(val))+" until "+strconv.FormatInt(at, 10))
 	})
 	slices.Sort(fields)
 	return strings.Join(fields, "\n")

@@ -18,7 +18,7 @@ func setContents(it store.Item) string {
 	m := store.MembersOf(it)
 	var all []string
 	m.Each(func(e store.Element) bool {
-		all = append(all, string(e.Str))
+		all = append(all, string(ElementText(e)))
 		return true
 	})
 	slices.Sort(all)

@@ -23,11 +23,17 @@ var errTooOld = errors.New("the node's version is too old for this cluster: upgr
 
 // checkCanReadMap returns an error if a node at that protocol level could not decode the current map.
 func (pl *Plane) checkCanReadMap(level int) error {
-	if why := needsNewerThan(pl.Map(), level); why != "" {
+	switch why := needsNewerThan(pl.Map(), level); why {
+	case "":
+		return nil
+	case needsCatalog:
+		return fmt.Errorf("%w to 0.3.0 or later, because %s", errTooOld, why)
+	default:
 		return fmt.Errorf("%w, because %s", errTooOld, why)
 	}
-	return nil
 }
+
+const needsCatalog = "the cluster has stored users, functions or newer streams"
 
 // needsNewerThan says why a node at that protocol level cannot be a member, or returns "" if it can.
 func needsNewerThan(m *ring.Map, level int) string {
@@ -35,7 +41,7 @@ func needsNewerThan(m *ring.Map, level int) string {
 	case level < feature.ReplicaCount && m.Agreed != nil, level < feature.ClusterSettings && len(m.Settings) > 0:
 		return "the cluster has stored settings"
 	case level < feature.Catalog && m.Catalog.Used():
-		return "the cluster has stored users, functions or newer streams, which need 0.3.0 or later"
+		return needsCatalog
 	case level < dataLevelIn(m):
 		return "the cluster has stored keys of a newer type, such as JSON, or compressed ones"
 	}

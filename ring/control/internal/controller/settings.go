@@ -45,6 +45,7 @@ func ParseDataLevel(value string) int {
 
 // PreserveDowngradeSetting names the release whose protocol level the cluster keeps; see control/downgrade.go.
 // One node's flag turns it on, because it must be in effect before the last node of a rolling upgrade has restarted.
+// Flags turn it off only once every member has reported.
 const PreserveDowngradeSetting = "preserve-downgrade"
 
 // ImportLeasesSetting holds the leases of imports; see importlease.go.
@@ -140,6 +141,9 @@ func (s *State) reconcileSettings() []ring.Change {
 	if s.Level < feature.ClusterSettings || len(heard) == 0 {
 		return nil
 	}
+	if hold := s.beginHold(heard); len(hold) > 0 {
+		return hold // it lowers the level, on which the other flags depend
+	}
 	var names []string
 	for _, r := range heard {
 		names = slices.AppendSeq(names, maps.Keys(r.Settings))
@@ -163,22 +167,33 @@ func (s *State) reconcileSettings() []ring.Change {
 	return s.storeSettings(changed...)
 }
 
+// beginHold returns the change that stores preserve-downgrade, if any node has that flag and none has had its effect.
+func (s *State) beginHold(heard []*Report) []ring.Change {
+	if was, _ := s.Map.Setting(PreserveDowngradeSetting); was.Own != "" {
+		return nil
+	}
+	for _, r := range heard {
+		if flag := r.Settings[PreserveDowngradeSetting]; flag != "" {
+			return s.storeSettings(ring.Setting{Name: PreserveDowngradeSetting, Value: flag, Own: flag})
+		}
+	}
+	return nil
+}
+
 // nextSetting reports whether the flags change a stored setting, and to what.
 func (s *State) nextSetting(name string, heard []*Report, unheard int) (next ring.Setting, change bool) {
 	if name == AppendOnlySetting {
 		return s.nextAppendOnly()
 	}
 	was, found := s.Map.Setting(name)
-	if name == PreserveDowngradeSetting && was.Own == "" {
-		if i := slices.IndexFunc(heard, func(r *Report) bool { return r.Settings[name] != "" }); i >= 0 {
-			return ring.Setting{Name: name, Value: heard[i].Settings[name], Own: heard[i].Settings[name]}, true
-		}
-	}
 	flag := heard[0].Settings[name]
 	if slices.ContainsFunc(heard, func(r *Report) bool { return r.Settings[name] != flag }) {
 		return ring.Setting{Name: name}, !found
 	}
 	enough := unheard == 0 || !found && slices.Contains(journalSettings, name)
+	if name == PreserveDowngradeSetting {
+		enough = len(heard) == len(s.Map.Nodes) // a member that is long gone may be the only one with the flag
+	}
 	return ring.Setting{Name: name, Value: flag, Own: flag}, enough && flag != was.Own && s.Level >= SettingLevel(name, flag)
 }
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strconv"
 	"testing"
+	"time"
 
 	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/ring"
@@ -84,5 +85,43 @@ func TestOneFlagPreservesDowngrade(t *testing.T) {
 		if !slices.Equal(got, tc.want) {
 			t.Errorf("%s: changes %v, want %v", tc.name, got, tc.want)
 		}
+	}
+}
+
+// stateWithSettings returns a cluster in which the nodes with nil flags are long gone.
+func stateWithSettings(stored []ring.Setting, flags ...map[string]string) *State {
+	s := &State{Map: ring.NewMap(), Self: "0", Level: feature.Current, Nodes: map[ring.NodeID]Liveness{}}
+	s.Now, s.NodeTimeout, s.Map.Settings = 2*flagsExpireAfter, time.Second, stored
+	for i, settings := range flags {
+		id := ring.NodeID(strconv.Itoa(i))
+		s.Map.Nodes = append(s.Map.Nodes, ring.Node{ID: id})
+		if settings != nil {
+			s.Nodes[id] = Liveness{LastRequest: s.Now, Report: &Report{Settings: settings}}
+		}
+	}
+	return s
+}
+
+// The absent node may be the only one with the flag. Its failure must not release the level, and its return must not
+// undo a CONFIG SET.
+func TestPreserveDowngradeOutlastsAnAbsence(t *testing.T) {
+	t.Parallel()
+	for _, value := range []string{"0.4.0", ""} {
+		s := stateWithSettings([]ring.Setting{{Name: PreserveDowngradeSetting, Value: value, Own: "0.4.0"}}, map[string]string{}, nil)
+		if changes := s.reconcileSettings(); len(changes) > 0 {
+			t.Errorf("with the value %q, the changes are %v", value, changes)
+		}
+	}
+}
+
+// The first report of the last upgraded node can raise the level, complete a flag and ask for the hold, all at once.
+func TestPreserveDowngradePrecedesOtherFlags(t *testing.T) {
+	t.Parallel()
+	s := stateWithSettings(nil,
+		map[string]string{CompressionSetting: "yes"},
+		map[string]string{CompressionSetting: "yes", PreserveDowngradeSetting: "0.4.0"})
+	want := ring.SetSetting{Setting: ring.Setting{Name: PreserveDowngradeSetting, Value: "0.4.0", Own: "0.4.0"}}
+	if changes := s.reconcileSettings(); len(changes) != 1 || changes[0] != ring.Change(want) {
+		t.Errorf("the changes are %v, want only %v", changes, want)
 	}
 }

@@ -1,6 +1,7 @@
 package control
 
 import (
+	"strconv"
 	"testing"
 	"time"
 
@@ -63,5 +64,40 @@ func TestIdleLeaderPublishesLoads(t *testing.T) {
 	}
 	if l.publishLoads(2 * time.Hour); l.view.Load() != second {
 		t.Error("the same figures make a new view")
+	}
+}
+
+// In a large cluster, a node's figures wait for its turn, which may never coincide with a scan of an idle controller.
+func TestIdleLeaderPublishesProgressOfAllNodes(t *testing.T) {
+	const groups, timeout = 5, time.Second
+	l := &leadership{plane: &Plane{cfg: Config{NodeTimeout: timeout}}}
+	m, report := ring.NewMap(), &Report{}
+	l.mu.nodes = map[ring.NodeID]*Liveness{}
+	for i := range groups * loadsPerTurn {
+		id := ring.NodeID(strconv.Itoa(i))
+		m.Nodes, l.mu.nodes[id] = append(m.Nodes, ring.Node{ID: id}), &Liveness{Report: report}
+	}
+	l.plane.cur.Store(m)
+	scan := func(now time.Duration) {
+		v := &View{Replicas: new(1), Nodes: map[ring.NodeID]NodeView{}}
+		for id := range l.mu.nodes {
+			v.Nodes[id] = NodeView{SyncBytes: report.SyncBytes, Operations: report.Operations}
+		}
+		l.replaceView(v, &State{Now: now, NodeTimeout: timeout, Map: m})
+	}
+	scan(0)
+
+	report.SyncBytes, report.Operations.Load.Done = 1, 2
+	for tick := range 4 * groups * ticksPerTimeout {
+		if now := time.Duration(tick) * timeout / ticksPerTimeout; tick%ticksPerTimeout == 0 {
+			scan(now)
+		} else {
+			l.publishLoads(now)
+		}
+	}
+	for id, node := range l.view.Load().Nodes {
+		if node.SyncBytes != report.SyncBytes || node.Operations != report.Operations {
+			t.Fatalf("the view still has the old progress of node %s", id)
+		}
 	}
 }

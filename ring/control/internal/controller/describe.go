@@ -30,7 +30,7 @@ func DescribeNodes(s *State, before map[ring.NodeID]NodeView, sameTerm, missedLo
 		if r := s.Nodes[n.ID].Report; r != nil {
 			DescribeLoad(&nv, r)
 			nv.PID, nv.Disk = r.PID, r.Disk
-			nv.Bus, nv.HasJoin, nv.SyncBytes, nv.Operations = r.Bus.clipped(), r.HasJoin, r.SyncBytes, r.Operations.clipped()
+			nv.Bus, nv.HasJoin = r.Bus.clipped(), r.HasJoin
 			nv.Open, nv.OpenBus, nv.ShardPort, nv.Hostname = r.Open, r.OpenBus, r.ShardPort, r.Hostname
 			nv.IgnoresPassword = r.IgnoresPassword
 			nv.UserEditsPending, nv.ClockOffset, nv.SlowDisk = r.UserEditsPending, r.ClockOffset, r.SlowDisk
@@ -59,9 +59,10 @@ func DescribeNodes(s *State, before map[ring.NodeID]NodeView, sameTerm, missedLo
 	return nodes, waiting
 }
 
-// DescribeLoad copies the figures that any traffic changes. They do not count for ReportChanged.
+// DescribeLoad copies a node's load and progress, which a large cluster's View takes from only some nodes at a time.
 func DescribeLoad(nv *NodeView, r *Report) {
 	nv.Keys, nv.MemoryBytes, nv.OpsPerSec = r.Keys, r.MemoryBytes, r.OpsPerSec
+	nv.SyncBytes, nv.Operations = r.SyncBytes, r.Operations.clipped()
 }
 
 // SoleVoter returns the only voter of a two-node cluster, or "".

@@ -200,8 +200,8 @@ func ValidateReport(r *Report) error {
 	return err
 }
 
-// ReportChanged reports whether r differs from before in more than the figures of DescribeLoad. A report that requests
-// slot changes always counts as changed.
+// ReportChanged reports whether r differs from before in more than Keys, MemoryBytes and OpsPerSec. A report that
+// requests slot changes always counts as changed.
 func ReportChanged(r *Report, before *Report) bool {
 	if len(r.Synced)+len(r.Behind)+len(r.Released)+len(r.Refused) > 0 || !bytes.Equal(r.NonEmpty, before.NonEmpty) {
 		return true

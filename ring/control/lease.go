@@ -254,6 +254,9 @@ func (lc *leaseClient) renew(ctx context.Context) bool {
 		lc.restoreHeard = !reply.WantOffer
 		lc.markQuorum(asked + controller.LeaseDuration(lc.plane.cfg.NodeTimeout))
 	}
+	if !reply.Granted && reply.Term != req.AnsweredBy {
+		signal(lc.kick) // a leader grants nothing until a request echoes its term; see leadership.receivesReplies
+	}
 	if reply.View != nil && reply.View.Term != term && len(req.Report.Synced) > 0 {
 		signal(lc.kick) // the new leader ignored Report.Synced, so send it again
 	}

@@ -12,7 +12,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
@@ -22,12 +21,13 @@ type ack struct {
 	sent time.Duration // Mono time at which the request was sent; the peer followed this leader after that
 }
 
-// ackTransport extends Raft's transport in five ways:
+// ackTransport extends Raft's transport in six ways:
 //   - It records when each acknowledged heartbeat was sent, which leases depend on. VerifyLeader is not enough: it
 //     accepts replies to heartbeats already in flight, and a leader that was paused finds such replies on waking.
 //   - It resumes replication as soon as a silent peer acknowledges a heartbeat. Raft backs off for up to ten seconds.
 //   - It retries requests that hit a stale connection; see retryOnStaleConn.
 //   - It gives calls and elections the time that slow disks need; see patient.go and timeRound.
+//   - It lets only Raft's main goroutine save a term; see inbound.go.
 //   - It keeps a node with a hung disk from campaigning, and from leading if others can. A failed node cannot campaign
 //     either, because its map may have diverged.
 type ackTransport struct {
@@ -43,6 +43,9 @@ type ackTransport struct {
 	abdicating  atomic.Bool       // does the same for leadership.abdicate
 
 	acked chan struct{} // capacity 1: wakes leadership.awaitQuorum
+
+	inbound chan raft.RPC // unbuffered: requests for Raft's main goroutine
+	stopped chan struct{} // closed by mute
 
 	// heartbeats is read-locked while a heartbeat is handled, which happens outside Raft's goroutines.
 	heartbeats struct {
@@ -71,6 +74,9 @@ var errMute = errors.New("message suppressed: the disk is not responding, or the
 // mute closes the transport, because later Raft messages may depend on state that was not persisted.
 func (t *ackTransport) mute() {
 	t.mu.Lock()
+	if !t.mu.muted {
+		close(t.stopped)
+	}
 	t.mu.muted = true
 	t.mu.Unlock()
 	_ = t.Close()
@@ -102,7 +108,7 @@ func (t *ackTransport) sawLaterTerm(term uint64) bool {
 }
 
 func newAckTransport(t *raft.NetworkTransport) *ackTransport {
-	a := &ackTransport{NetworkTransport: t, acked: make(chan struct{}, 1)}
+	a := &ackTransport{NetworkTransport: t, acked: make(chan struct{}, 1), inbound: make(chan raft.RPC), stopped: make(chan struct{})}
 	a.mu.acks = map[raft.ServerID]ack{}
 	a.mu.silent = map[raft.ServerID]chan struct{}{}
 	a.mu.notifying = map[raft.ServerID]bool{}
@@ -269,22 +275,6 @@ func isConnClosed(err error) bool {
 		err = wrapped.Cause()
 	}
 	return false
-}
-
-// SetHeartbeatHandler keeps heartbeats from using a closed store. Raft's shutdown does not wait for heartbeats that are
-// already being handled.
-func (t *ackTransport) SetHeartbeatHandler(fn func(raft.RPC)) {
-	t.NetworkTransport.SetHeartbeatHandler(func(rpc raft.RPC) {
-		t.heartbeats.RLock()
-		defer t.heartbeats.RUnlock()
-		if t.heartbeats.closed {
-			rpc.Respond(nil, raft.ErrRaftShutdown)
-			return
-		}
-		fn(rpc)
-		t.onHeartbeat()
-		clock.RunDue()
-	})
 }
 
 func (t *ackTransport) awaitReachable(id raft.ServerID) {

@@ -1,6 +1,9 @@
 package control
 
 import (
+	"errors"
+	"time"
+
 	"github.com/hashicorp/raft"
 
 	"github.com/ringcache/ringcache/internal/clock"
@@ -36,6 +39,38 @@ func (t *ackTransport) deliver(rpc raft.RPC) {
 	}
 }
 
+var errBlocked = errors.New("heartbeat dropped: the disk is not responding")
+
+// deliverHeartbeat is like deliver, but does not wait for a hung disk. The leader sends each further heartbeat on a new
+// connection, so those would pile up.
+//
+// A candidate that is blocked while it saves the next term still acknowledges the leader of its current one, which may
+// need it for a quorum. That is safe for leases, because it votes in no later term until it has saved that term.
+func (t *ackTransport) deliverHeartbeat(rpc raft.RPC) {
+	limit := patientTimeouts * t.nodeTimeout
+	if t.campaignsInTerm(rpc) {
+		limit = t.nodeTimeout / blockedDivisor
+	}
+	select {
+	case t.inbound <- rpc:
+	case <-t.stopped:
+		rpc.Respond(nil, raft.ErrRaftShutdown)
+	case <-time.After(limit):
+		if t.campaignsInTerm(rpc) {
+			rpc.Respond(&raft.AppendEntriesResponse{Term: rpc.Command.(*raft.AppendEntriesRequest).Term, Success: true}, nil)
+		} else {
+			rpc.Respond(nil, errBlocked)
+		}
+	}
+}
+
+// campaignsInTerm reports whether this node is a candidate, and the heartbeat has the last term that it has saved.
+func (t *ackTransport) campaignsInTerm(heartbeat raft.RPC) bool {
+	r := t.disk.raft.Load()
+	request, ok := heartbeat.Command.(*raft.AppendEntriesRequest)
+	return r != nil && ok && r.State() == raft.Candidate && r.CurrentTerm() == request.Term
+}
+
 // SetHeartbeatHandler also keeps heartbeats from using a closed store. Raft's shutdown does not wait for those that
 // are already being handled.
 func (t *ackTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
@@ -47,7 +82,7 @@ func (t *ackTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
 			rpc.Respond(nil, raft.ErrRaftShutdown)
 			return
 		case t.savesTerm(rpc):
-			t.deliver(rpc)
+			t.deliverHeartbeat(rpc)
 		default:
 			handle(rpc)
 		}

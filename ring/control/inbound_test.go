@@ -38,3 +38,46 @@ func TestTermNeverDecreases(t *testing.T) {
 		}
 	})
 }
+
+// TestHungCandidateKeepsQuorum transfers leadership to a voter that the quorum needs, and that cannot save a term.
+func TestHungCandidateKeepsQuorum(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
+		c := formOnBadDisks(t, 3)
+		leader := leading(c.nodes...)
+		rest := without(c.nodes, leader)
+		rest[1].kill()
+		<-time.After(3 * testTimeout) // for the failover
+		defer c.hang(rest[0])()
+		to := rest[0].node.cons.Load()
+		leader.node.cons.Load().LeadershipTransferToServer(to.self, to.trans.LocalAddr())
+		wait(t, "a candidate", func() bool { return to.State() == raft.Candidate })
+		checkSteady(t, 5*testTimeout, leader, rest[0])
+	})
+}
+
+// deposeHungLeader returns a leader that has been replaced while Raft is blocked on its disk.
+func deposeHungLeader(t *testing.T) (old *testNode) {
+	c := formOnBadDisks(t, 3)
+	old = leading(c.nodes...)
+	heal, stop := c.hang(old), commitInLoop(old)
+	t.Cleanup(func() {
+		heal()
+		stop()
+	})
+	wait(t, "another leader", func() bool { return leading(without(c.nodes, old)...) != nil })
+	<-time.After(testTimeout)
+	return old
+}
+
+// TestHeartbeatsDoNotPileUp checks that a node with a hung disk does not keep a connection for each heartbeat.
+func TestHeartbeatsDoNotPileUp(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
+		layer := deposeHungLeader(t).node.cons.Load().layer
+		<-time.After(30 * testTimeout)
+		layer.mu.Lock()
+		defer layer.mu.Unlock()
+		if n := len(layer.mu.accepted); n > 15 {
+			t.Errorf("%d connections are open", n)
+		}
+	})
+}

@@ -398,6 +398,9 @@ func (pl *Plane) Resign(ctx context.Context) bool {
 	if c == nil || c.State() != raft.Leader || len(pl.Map().Nodes) < 2 || ctx.Err() != nil {
 		return false
 	}
+	if pl.isOvertaken(c, c.CurrentTerm()) {
+		return false
+	}
 	if err := c.transferLeadership(ctx); err != nil {
 		pl.log.Debug("could not transfer leadership", "err", err)
 		return false

@@ -1,6 +1,7 @@
 package control
 
 import (
+	"context"
 	"testing"
 	"time"
 
@@ -78,6 +79,18 @@ func TestHeartbeatsDoNotPileUp(t *testing.T) {
 		defer layer.mu.Unlock()
 		if n := len(layer.mu.accepted); n > 15 {
 			t.Errorf("%d connections are open", n)
+		}
+	})
+}
+
+// TestDeposedLeaderDoesNotResign checks that a stopping node does not wait for its disk to give up what it has lost.
+func TestDeposedLeaderDoesNotResign(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
+		old := deposeHungLeader(t)
+		ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
+		defer cancel()
+		if old.node.Resign(ctx); ctx.Err() != nil {
+			t.Error("Resign waits for the disk")
 		}
 	})
 }

@@ -37,8 +37,7 @@ func (pl *Plane) watchLeadership(ctx context.Context) {
 			return
 		case <-ticks:
 			diskProblem, silent := c.disk.stalled(), c.trans.silent.Load()
-			// Raft cannot notice a later term while it is blocked on the disk.
-			overtaken := l != nil && (pl.View().Term > l.term || c.trans.sawLaterTerm(l.term))
+			overtaken := l != nil && pl.isOvertaken(c, l.term)
 			switch {
 			case !silent && l != nil && diskProblem && (overtaken || pl.replaceable(ctx, c)):
 				c.trans.silent.Store(true)
@@ -65,6 +64,11 @@ func (pl *Plane) watchLeadership(ctx context.Context) {
 			}
 		}
 	}
+}
+
+// isOvertaken reports whether a later term is known. Raft cannot notice one while it is blocked on the disk.
+func (pl *Plane) isOvertaken(c *consensus, term uint64) bool {
+	return pl.View().Term > term || c.trans.sawLaterTerm(term)
 }
 
 // replaceable reports whether a quorum of the other voters can write in half the time that this leader's disk has

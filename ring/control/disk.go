@@ -235,7 +235,13 @@ func (d *disk) appliedIndex() uint64 {
 func (d *disk) Set(k, v []byte) error { return d.write(func() error { return d.raftStore.Set(k, v) }) }
 
 // SetUint64 saves a term. Raft panics if that fails, so a stopping node ignores the error; its transport is muted.
+//
+// The current term is not saved again. A heartbeat asks for that if its follower has become a candidate since
+// ackTransport.savesTerm, and the write could end after that of the next term.
 func (d *disk) SetUint64(k []byte, v uint64) error {
+	if r := d.raft.Load(); r != nil && bytes.Equal(k, termKey) && v <= r.CurrentTerm() {
+		return nil
+	}
 	err := d.write(func() error { return d.raftStore.SetUint64(k, v) })
 	select {
 	case <-d.stopped:

@@ -94,3 +94,23 @@ func TestDeposedLeaderDoesNotResign(t *testing.T) {
 		}
 	})
 }
+
+// TestCurrentTermIsNotSavedAgain does what a heartbeat does if its follower has become a candidate since savesTerm.
+func TestCurrentTermIsNotSavedAgain(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
+		const write = 50 * time.Millisecond
+		c := formOnBadDisks(t, 1)
+		cons := c.nodes[0].node.cons.Load()
+		term := cons.CurrentTerm()
+		c.setDelay(write, c.nodes...)
+		go func() { _ = cons.disk.SetUint64(termKey, term+1) }()
+		<-time.After(write / 2)
+		if err := cons.disk.SetUint64(termKey, term); err != nil {
+			t.Fatal(err)
+		}
+		<-time.After(2 * write)
+		if saved, err := cons.disk.GetUint64(termKey); err != nil || saved != term+1 {
+			t.Errorf("after term %d, the disk has term %d: %v", term+1, saved, err)
+		}
+	})
+}

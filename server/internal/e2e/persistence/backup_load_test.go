@@ -53,20 +53,20 @@ func TestVirtualBackupUnderSaturatingWrites(t *testing.T) {
 // The same writes do not wait for a backup that yields. They cost it an attempt instead.
 func TestVirtualYieldingBackupSlowsNoWrite(t *testing.T) {
 	checkOnly(t)
-	run(t, 2, settings{"appendonly": "no"}, func(c *cluster) {
-		n := c.nodes[0]
+	boottest.Run(t, 2, boottest.Settings{"appendonly": "no"}, func(c *boottest.Cluster) {
+		n := c.Nodes[0]
 		set := nodetest.Encode("SET", "key", strings.Repeat("v", 512<<10))
 		hooks := &markHooks{c: c, after: func() {}, before: sync.OnceFunc(func() {
 			for range 160 {
-				n.want("+OK|", set)
+				n.Want("+OK|", set)
 			}
 		})}
 		var warnings string
-		job := &backup.Backup{Target: n.target(distantDialer{hooks}), SpoolDir: c.t.TempDir(), Warn: func(err error) { warnings += err.Error() }, Yield: true}
+		job := &backup.Backup{Target: openTarget(n, distantDialer{hooks}), SpoolDir: c.T.TempDir(), Warn: func(err error) { warnings += err.Error() }, Yield: true}
 		defer job.Close()
-		r, err := job.Capture(c.t.Context())
+		r, err := job.Capture(c.T.Context())
 		if err != nil || r.Keys != 1 || r.Attempts < 2 {
-			c.t.Errorf("%+v, %v, after the warnings %q", r, err, warnings)
+			c.T.Errorf("%+v, %v, after the warnings %q", r, err, warnings)
 		}
 	})
 }

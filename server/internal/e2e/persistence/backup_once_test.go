@@ -86,11 +86,11 @@ func TestVirtualBackupThroughOlderNode(t *testing.T) {
 }
 
 func TestVirtualOlderNodeCannotYield(t *testing.T) {
-	withBackupData(t, func(c *cluster, _ string) {
-		job := &backup.Backup{Target: c.nodes[0].target(olderNode{c}), SpoolDir: c.t.TempDir(), Warn: func(err error) { c.t.Error(err) }, Yield: true}
+	withBackupData(t, func(c *boottest.Cluster, _ string) {
+		job := &backup.Backup{Target: openTarget(c.Nodes[0], olderNode{c}), SpoolDir: c.T.TempDir(), Warn: func(err error) { c.T.Error(err) }, Yield: true}
 		defer job.Close()
-		if _, err := job.Capture(c.t.Context()); err == nil || !strings.Contains(err.Error(), "--yield needs nodes later than 0.4.0") {
-			c.t.Errorf("the backup ends with %v", err)
+		if _, err := job.Capture(c.T.Context()); err == nil || !strings.Contains(err.Error(), "--yield needs nodes later than 0.4.0") {
+			c.T.Errorf("the backup ends with %v", err)
 		}
 	})
 }

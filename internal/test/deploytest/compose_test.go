@@ -74,8 +74,9 @@ func TestComposePersistence(t *testing.T) {
 	}
 	dataDir := sh(t, `grep -oP 'RINGCACHE_DEFAULT_DIR=\K\S+' Dockerfile | uniq`)
 	for name, base := range composeServices(t) {
-		want := map[string]string{"RINGCACHE_APPENDONLY": "yes", "RINGCACHE_APPENDFSYNC": "everysec"}
-		if maps.Copy(want, base.Environment); !maps.Equal(services[name].Environment, want) {
+		want := maps.Clone(base.Environment)
+		maps.Copy(want, map[string]string{"RINGCACHE_APPENDONLY": "yes", "RINGCACHE_APPENDFSYNC": "everysec", "RINGCACHE_SHUTDOWN_GRACE_PERIOD": "40"})
+		if !maps.Equal(services[name].Environment, want) {
 			t.Errorf("%s has the environment %v, want %v", name, services[name].Environment, want)
 		}
 		wantOwnVolume(name, dataDir)

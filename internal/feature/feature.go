@@ -7,8 +7,8 @@
 // The setting preserve-downgrade caps the cluster level at that of an earlier release. So whatever such a release could
 // not read from a data directory needs a level too.
 //
-// The package imports nothing. A level never changes its meaning once a commit speaks it, released or not. Add at most
-// one level for each release.
+// The package imports nothing. A level never changes its meaning once a commit speaks it, released or not. So a new
+// feature takes a new level, even if no release speaks the current one yet.
 package feature
 
 // Current is the highest level that this version speaks. It also speaks all lower levels.

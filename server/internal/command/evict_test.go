@@ -43,7 +43,7 @@ func TestOutOfMemoryAsRedis(t *testing.T) {
 	for _, row := range testTable.Rows() {
 		inRedis70 := row.Since < "7.1" && row.Module() == ""
 		if row.Flags&(Write|DenyOOM) != 0 && !covered[row] && inRedis70 {
-			t.Errorf("%s is not among the calls compared", row.FullName())
+			t.Errorf("%s lacks a call in overLimit, although its Since, %s, says that Redis 7.0 has it", row.FullName(), row.Since)
 		}
 	}
 	for _, policy := range []store.Policy{store.NoEviction, store.VolatileLRU, store.VolatileTTL} {

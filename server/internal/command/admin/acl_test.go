@@ -65,7 +65,7 @@ func TestRowsSuitAuthorize(t *testing.T) {
 	for i := range testTable.Len() {
 		r := testTable.At(i)
 		if r.Has(command.Extension) && r.Categories()&management != management {
-			t.Errorf("%s is not in @admin and @dangerous", r.FullName())
+			t.Errorf("%s has the flag Extension, which is only for commands in @admin and @dangerous", r.FullName())
 		}
 		if p := r.Parent(); p != nil && p.Categories()&^r.Categories() != 0 {
 			t.Errorf("%s lacks a category of its container", r.FullName())

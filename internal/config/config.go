@@ -130,6 +130,7 @@ type Config struct {
 	ReplicaBuffer   Size      `name:"replica-buffer" group:"cluster" default:"256mb" range:"1mb 64gb" conf:"immutable" help:"Maximum replication lag, in bytes. A replica that falls further behind, or misses more while it is away, needs a full sync. It also limits the journal's unwritten bytes: a disk that falls further behind counts as failed."`
 	MinReplicas     int       `name:"min-replicas-to-write" older:"min-slaves-to-write" group:"cluster" default:"0" range:"0 2147483647" conf:"clusterwide" help:"Reject writes to a slot that has fewer in-sync replicas than this."`
 	AtomicMultiKey  YesNo     `name:"atomic-multikey" group:"cluster" default:"no" conf:"clusterwide" placeholder:"yes|no" help:"Make MSET, MGET, DEL, UNLINK and EXISTS atomic across slots and nodes, at the cost of a transaction. Takes effect once all nodes run 0.3.0 or later."`
+	StrictOrder     YesNo     `name:"strict-order" group:"cluster" default:"no" conf:"clusterwide" placeholder:"yes|no" help:"Run each connection's commands in the order sent, also across slots and nodes, as a single Redis does. Implies atomic-multikey. Pipelines over several slots become slower."`
 	Weight          int       `name:"weight" group:"cluster" default:"1" range:"0 100" conf:"immutable" help:"Relative share of the slots, as a whole number. For a ratio of 1.5 to 1, use weights 3 and 2. With 0, the node holds only replicas."`
 	Zone            string    `name:"zone" older:"availability-zone" group:"cluster" default:"" conf:"immutable" placeholder:"NAME" help:"Failure domain, such as a rack or an availability zone. A slot's primary and replicas are placed in different zones where possible. Zone-aware clients see it as availability_zone."`
 	Machine         string    `name:"machine" group:"cluster" default:"" shape:"^[!-~]{0,255}$" conf:"immutable" placeholder:"NAME" help:"The host that runs this node, which is the failure domain below the zone. A slot's copies, and the voters, are placed on different machines where possible. The default is derived from the kernel's boot ID, which a host's containers share, or else from the hostname. Set it on VMs that share a host."`
@@ -412,6 +413,9 @@ func (c *Config) Check() error {
 	}
 	return nil
 }
+
+// MultiKeyIsAtomic reports whether commands such as MSET run as transactions, which strict-order implies.
+func (c *Config) MultiKeyIsAtomic() bool { return c.AtomicMultiKey == Yes || c.StrictOrder == Yes }
 
 // SlogLevel converts LogLevel to a slog.Level.
 func (c *Config) SlogLevel() slog.Level {

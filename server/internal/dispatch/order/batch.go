@@ -65,7 +65,7 @@ func (b *Backlog[T]) PlanBatch(limits BatchLimits) (n int) {
 			anySkipped, stalled = true, stalled || e.stalls
 			continue
 		}
-		followsPublish := anySkipped && (e.MayPublish || slices.ContainsFunc(e.Slots, skipped.mayHave))
+		followsPublish := anySkipped && !e.mayOvertakePublishes(&skipped)
 		if !e.Batchable || followsPublish || !Before(e.Pos, limits.End) {
 			break
 		}
@@ -78,6 +78,11 @@ func (b *Backlog[T]) PlanBatch(limits BatchLimits) (n int) {
 		}
 	}
 	return n
+}
+
+// mayOvertakePublishes reports whether e may run before earlier publishes, whose channels have those slots.
+func (e *Entry[T]) mayOvertakePublishes(channels *slotFilter) bool {
+	return e.Kind != Strict && !e.MayPublish && !slices.ContainsFunc(e.Slots, channels.mayHave)
 }
 
 // slotFilter is a set of slots that is exact below 16,384.

@@ -17,6 +17,7 @@ func backlogOf(text string) *Backlog[string] {
 		'T': {Write, Traits{Batchable: true, Locks: true, Path: Txn}},
 		'S': {Undeclared, Traits{Batchable: true, MayPublish: true, Path: Undeclared}},
 		'M': {Publish, Traits{Batchable: true, Path: Publish}},
+		'O': {Strict, Traits{Batchable: true, Path: Strict}},
 		'X': {Write, Traits{Path: Write}},
 	}
 	var b Backlog[string]
@@ -56,6 +57,8 @@ func TestPlanBatch(t *testing.T) {
 		{"P1 M9 P2 M9 P3 M9", 2, 5},
 		{"P1 P2 M9 P9", 1, 2},
 		{"S1 S1 M9 S1", 1, 2},
+		{"O1 O1 O1", 1, 0},
+		{"O1 O2 M9 O3", 1, 2},
 		{"S1" + strings.Repeat(" W1", 20), 2, minMembersPerStall},
 		{strings.Repeat("P1 ", 20) + "P2", 1, 21},
 		{strings.Repeat("P1 P2 ", 20), 1, 32},

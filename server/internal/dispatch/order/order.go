@@ -25,6 +25,7 @@ const (
 	Subscribe              // goes to all nodes
 	Fetch                  // a read that may get its values on a worker, after later commands have arrived
 	Watch                  // a Read whose reply later commands need
+	Strict                 // replaces Read, Write, Push, ZAdd, XAdd and Fetch with strict-order: it overtakes nothing
 	kinds
 )
 
@@ -43,7 +44,7 @@ func (s kindSet) has(k Kind) bool { return s&(1<<k) != 0 }
 const (
 	all     kindSet = 1<<kinds - 1
 	writes  kindSet = 1<<Write | 1<<Push | 1<<ZAdd | 1<<XAdd
-	barrier kindSet = 1<<Alone | 1<<Undeclared | 1<<Subscribe | 1<<Fetch | 1<<Watch
+	barrier kindSet = 1<<Alone | 1<<Undeclared | 1<<Subscribe | 1<<Fetch | 1<<Watch | 1<<Strict
 )
 
 // table lists, for each kind of request, the kinds of earlier requests that it waits for.
@@ -65,6 +66,7 @@ var table = [kinds]struct {
 	Subscribe:  {always: all &^ (1 << Subscribe)},
 	Fetch:      {always: all &^ (1<<Local | 1<<Fetch)},
 	Watch:      {always: barrier &^ (1 << Watch), ifShared: 1 << Txn},
+	Strict:     {always: all &^ (1<<Local | 1<<Strict), unlessBehind: 1 << Strict},
 }
 
 // Conflict reports whether later must wait until earlier, a request of the same client, is answered.
@@ -73,10 +75,19 @@ func Conflict(earlier, later Footprint) bool {
 	case rule.ifShared.has(earlier.Kind):
 		return mayShare(earlier.Slots, later.Slots)
 	case rule.unlessBehind.has(earlier.Kind):
-		return len(earlier.Slots) == 0 || !slices.Contains(later.Slots, earlier.Slots[0])
+		return len(earlier.Slots) == 0 || !later.queuesOn(earlier.Slots[0])
 	default:
 		return rule.always.has(earlier.Kind)
 	}
+}
+
+// queuesOn reports whether a request runs after those that are on the path to slot. A Strict one must have no other
+// slot, because a command such as BLPOP visits its keys separately.
+func (f Footprint) queuesOn(slot uint16) bool {
+	if f.Kind == Strict && slices.ContainsFunc(f.Slots, func(other uint16) bool { return other != slot }) {
+		return false
+	}
+	return slices.Contains(f.Slots, slot)
 }
 
 // maxCompared limits the slots of a footprint that are compared pairwise. A larger one overlaps with everything.

@@ -34,7 +34,7 @@ func allCalls() []call {
 		for _, b := range every {
 			slots := slices.Compact([]uint16{a, b})
 			list = append(list, call{Footprint: Footprint{Kind: Write}, uses: slots, split: true})
-			for _, k := range []Kind{Read, Write, Push, ZAdd, XAdd, Txn} {
+			for _, k := range []Kind{Read, Write, Push, ZAdd, XAdd, Txn, Strict} {
 				list = append(list, call{Footprint: Footprint{k, slots}, uses: slots})
 			}
 		}
@@ -53,6 +53,9 @@ func mayReorder(a, b call) bool {
 	switch {
 	case a.is(Local):
 		return b.is(Alone) // WAIT counts only answered writes
+	case a.is(Strict) || b.is(Strict):
+		onePath := sameMap && a.Kind == b.Kind && len(b.uses) == 1 && share(a, b)
+		return !onePath && !b.is(Local)
 	case a.is(Publish) && b.is(Publish):
 		return !sameMap || a.Slots[0] != b.Slots[0]
 	case a.is(Subscribe, Fetch, Watch) || b.is(Subscribe, Fetch):
@@ -119,6 +122,7 @@ func TestCommonPipelinesDoNotWait(t *testing.T) {
 		{on(Local), on(Txn, 1, 2), on(Txn, 3, 4), on(Write, 5)},
 		{on(Local), on(Undeclared)},
 		{on(Publish, 1), on(Publish, 1), on(Write, 2)},
+		{on(Local), on(Strict, 1), on(Strict, 1, 1), on(Strict, 1)},
 		{on(Subscribe), on(Subscribe)},
 		{on(Local), on(Fetch), on(Fetch)},
 		{on(Write, 1), on(Watch), on(Watch)},

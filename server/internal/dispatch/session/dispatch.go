@@ -207,6 +207,9 @@ func (s *Session) tryOneKey(row *command.Row, args [][]byte, raw []byte, slot ui
 		if zeroCopy && s.preSend(row, args, raw, slot) {
 			return delay{}
 		}
+		if kind == order.Strict && row.Has(command.Write) && mgr.followsReplication() { // it needs a pending reply
+			return s.dispatchOneKey(row, args, raw, kind)
+		}
 		b := s.out.begin()
 		c := &mgr.exec.Ctx
 		c.Load(s.caller, s, args, slot, b)
@@ -222,7 +225,7 @@ func (s *Session) tryOneKey(row *command.Row, args [][]byte, raw []byte, slot ui
 				return delay{why: wait.Unavailable}
 			}
 			if outcome == command.NeedsTransaction {
-				return s.dispatch(&request.Request{Row: row, Args: args, Raw: raw, Caller: s.caller, HeldAt: s.parked.heldSince()}, kind)
+				return s.dispatchOneKey(row, args, raw, kind)
 			}
 			mgr.exec.FinishOffloaded(s, s.ReserveReply(), nil)
 			s.out.record(kind, slot)
@@ -255,6 +258,11 @@ func (s *Session) tryOneKey(row *command.Row, args [][]byte, raw []byte, slot ui
 		s.Serialize()
 	}
 	return delay{}
+}
+
+// dispatchOneKey leaves the fast path for the router.
+func (s *Session) dispatchOneKey(row *command.Row, args [][]byte, raw []byte, kind order.Kind) delay {
+	return s.dispatch(&request.Request{Row: row, Args: args, Raw: raw, Caller: s.caller, HeldAt: s.parked.heldSince()}, kind)
 }
 
 // preSend ships a large argument to the replicas before the write runs, while the session waits. It returns false if

@@ -25,6 +25,8 @@ func (mgr *Manager) kindOf(row *command.Row, args [][]byte) order.Kind {
 		}
 	}
 	switch {
+	case mgr.view.Settings.StrictOrder:
+		return order.Strict
 	case flags&command.Pushes != 0:
 		switch row.Group {
 		case "sorted-set":
@@ -39,6 +41,13 @@ func (mgr *Manager) kindOf(row *command.Row, args [][]byte) order.Kind {
 		return order.Fetch
 	}
 	return order.Read
+}
+
+// followsReplication reports whether a write that has run on this node delays its client's commands on other slots
+// until the replicas have it. Otherwise a failover could lose that write, and keep a later one.
+func (mgr *Manager) followsReplication() bool {
+	set := mgr.view.Settings
+	return set.StrictOrder && !set.AcksPrimary && !mgr.view.NoReplicas
 }
 
 // unanswered reports whether pos is a pending reply that has not arrived, or waits for replicas.
@@ -98,7 +107,8 @@ func (s *Session) keylessMustWait(row *command.Row) bool {
 	if row.Op != command.OpWatch && s.out.awaits(order.Watch) {
 		return true
 	}
-	if s.backlog == nil && !s.out.awaits(order.Undeclared) {
+	followsAll := s.mgr.view.Settings.StrictOrder && !s.out.empty()
+	if !followsAll && s.backlog == nil && !s.out.awaits(order.Undeclared) {
 		return false
 	}
 	delimitsMulti := row.Op == command.OpMulti || row.Op == command.OpExec
@@ -165,7 +175,7 @@ func (s *Session) route(r *request.Request, kind order.Kind) (_ order.Footprint,
 	mayRunLater := inParts || r.Serial || row.Has(command.Blocking)
 	directWrite := row.Has(command.Write) && !mayRunLater
 	runsAtOnce := compound || directWrite || kind == order.Undeclared
-	ranHere := !r.Sent && runsAtOnce
+	ranHere := !r.Sent && runsAtOnce && !s.mgr.followsReplication()
 	took := order.Footprint{Kind: order.Undeclared}
 	switch {
 	case !s.out.unanswered(r.Tag), ranHere: // at most the reply still waits

@@ -41,6 +41,7 @@ type Set struct {
 	AskedDatabases int // the setting databases, if it exceeds the number that a node has
 
 	AtomicMultiKey bool // commands such as MSET run as transactions instead of being split
+	StrictOrder    bool // a connection's commands take effect in the order sent, whatever their slots
 
 	// These limits are in bytes, and no flag sets them. Zero selects the default; tests use smaller values.
 	MaxFrame           int // largest request or reply between nodes; see request.MaxFrame

@@ -5,10 +5,12 @@ package roundtrips
 import (
 	"runtime"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
@@ -41,7 +43,7 @@ func TestVirtualRoundTrips(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		nodes := startNodes(t, rtt)
 		warmUp(newCluster(t, nodes))
-		for _, r := range slices.Concat(singleRows(), pipelineRows(), concurrentRows(), multiplexedRows(), queueRows()) {
+		for _, r := range slices.Concat(singleRows(), pipelineRows(), concurrentRows(), multiplexedRows(), queueRows(), strictRows()) {
 			subtest(r.name, func(t *testing.T) {
 				trips := float64(r.work(newCluster(t, nodes))) / float64(rtt)
 				t.Logf("%-36s %7.1f round trips, limit %g", r.name, trips, r.limit)
@@ -196,4 +198,41 @@ func queueRows() []row {
 		{"queue-untagged-add-100-idle-workers", 100, untagged.addForIdle(4)},
 		{"queue-untagged-process-100", 859, untagged.process()},
 	}
+}
+
+// strictRows have strict-order on.
+func strictRows() []row {
+	set, get := cmd("SET @ v", ok), cmd("GET @", null)
+	rows := []row{
+		{"strict-get", 2, once(cmd("GET $1", null))},
+		{"strict-set", 3, once(cmd("SET $1 v", ok))},
+		{"strict-set-local", 2, once(cmd("SET $0 v", ok))},
+		{"strict-mget-100", 3, once(variadic("MGET", "@", 100, "*100|"+strings.Repeat(null, 100)))},
+		{"strict-mset-100", 3, once(variadic("MSET", "@ v", 100, ok))},
+		{"strict-2-sets", 5, once(cmd("SET $1 v", ok).then("SET $2 v", ok))},
+		{"strict-2-gets", 3, once(cmd("GET $1", null).then("GET $2", null))},
+		{"strict-1000-sets-one-slot", 4, once(cmd("SET $1@ v", ok).times(1000))},
+		{"strict-1000-sets-one-local-slot", 3, once(cmd("SET $0@ v", ok).times(1000))},
+		{"strict-1000-sets-one-node", 20, once(setsOn(1, 1000))},
+		{"strict-1000-sets-local", 15, once(setsOn(0, 1000))},
+		{"strict-1000-sets", 30, once(set.times(1000))},
+		{"strict-1000-gets", 40, once(get.times(1000))},
+		{"strict-set-publish", 400, once(set.then("PUBLISH $1 @", ":0|").times(100))},
+		{"strict-multiplexed-get-set", 20, callers(100, set, get)},
+		{"strict-clients-local", 30, clients(30, 1, func(i int) request { return setsOn(ring.Index(i%nodeCount), 100) })},
+	}
+	for i := range rows {
+		rows[i].work = rows[i].work.inStrictOrder()
+	}
+	return rows
+}
+
+// setsOn writes n keys of one primary.
+func setsOn(primary ring.Index, n int) (r request) {
+	for i := 0; len(r) < n; i++ {
+		if key := strconv.Itoa(i); primaryOf(nodetest.SlotOf(key)) == primary {
+			r = append(r, command{"SET " + key + " v", ok})
+		}
+	}
+	return r
 }

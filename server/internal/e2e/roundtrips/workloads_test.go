@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/ringcache/ringcache/server/internal/node"
 )
 
 // A workload returns the time that its work takes, or the mean time of its requests. A single client connects to
@@ -67,6 +69,20 @@ func (w workload) subscribed() workload {
 			wg.Go(func() { _, _ = io.Copy(io.Discard, cn.client.Conn) }) // it ends with the connection
 		}
 		settle()
+		return w(c)
+	}
+}
+
+// inStrictOrder runs the workload with strict-order.
+func (w workload) inStrictOrder() workload {
+	return func(c *cluster) time.Duration {
+		set := func(on bool) {
+			for _, nd := range c.nodes {
+				nd.ChangeSettings(func(s *node.Settings) { s.StrictOrder, s.AtomicMultiKey = on, on })
+			}
+		}
+		set(true)
+		defer set(false)
 		return w(c)
 	}
 }

@@ -133,6 +133,8 @@ func TestVirtualPipelinesUnderFaults(t *testing.T) {
 	for seed := range testenv.Seeds(t, testenv.Iterations(12, 1)) {
 		nodes, set := 3, boottest.Settings{"appendonly": "no"}
 		switch seed % 6 {
+		case 1:
+			set["strict-order"] = "yes"
 		case 2:
 			nodes, set["replicas"] = 4, "2"
 		case 3:

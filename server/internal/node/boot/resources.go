@@ -37,5 +37,8 @@ func recordResources(w runningNode) (stop func()) {
 }
 
 func doctorChoices(c *config.Config) doctor.Choices {
-	return doctor.Choices{AsyncAcks: c.Acks == config.AcksPrimary, AtomicMultiKey: c.AtomicMultiKey == config.Yes, ServesHTTP: c.HTTPPort != 0}
+	return doctor.Choices{
+		AsyncAcks: c.Acks == config.AcksPrimary, ServesHTTP: c.HTTPPort != 0,
+		AtomicMultiKey: c.MultiKeyIsAtomic(), StrictOrder: c.StrictOrder == config.Yes,
+	}
 }

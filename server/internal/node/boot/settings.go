@@ -21,8 +21,8 @@ func clientSettings(c *config.Config) node.Settings {
 		OutputSoftFor: time.Duration(normal.SoftSeconds) * time.Second, MaxMemory: int64(c.MaxMemory),
 		AcksPrimary: c.Acks == config.AcksPrimary, Policy: c.Policy(), MinReplicas: c.MinReplicas, Debug: c.EnableDebug, BusyAfter: int64(c.BusyAfter),
 		TrackedKeys: c.TrackedKeys, Standalone: c.ClientMode == config.ClientModeStandalone, Hostname: c.Hostname, EndpointType: c.EndpointType,
-		AtomicMultiKey: c.AtomicMultiKey == config.Yes, Memory: cgroup.Current().Memory, MaxMemoryClients: c.MaxMemoryClients.Of(c.MaxMemory),
-		DropIn:      c.DropIn == config.Yes,
+		AtomicMultiKey: c.MultiKeyIsAtomic(), Memory: cgroup.Current().Memory, MaxMemoryClients: c.MaxMemoryClients.Of(c.MaxMemory),
+		StrictOrder: c.StrictOrder == config.Yes, DropIn: c.DropIn == config.Yes,
 		Subscribers: node.Limit{Hard: int(subscribers.Hard), Soft: int(subscribers.Soft), SoftFor: time.Duration(subscribers.SoftSeconds) * time.Second},
 	}
 }

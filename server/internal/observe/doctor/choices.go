@@ -15,7 +15,8 @@ import (
 // Choices are settings of a node whose right values depend on the application.
 type Choices struct {
 	AsyncAcks      bool // acks primary
-	AtomicMultiKey bool
+	AtomicMultiKey bool // also if StrictOrder implies it
+	StrictOrder    bool
 	ServesHTTP     bool
 }
 
@@ -79,26 +80,40 @@ func durability(f *Facts) []Finding {
 }
 
 func atomicity(f *Facts) []Finding {
-	var yes, no []string
+	atomic, split := f.groupByChoice(func(c *Choices) bool { return c.AtomicMultiKey })
+	ordered, unordered := f.groupByChoice(func(c *Choices) bool { return c.StrictOrder })
+	switch {
+	case len(atomic) == 0:
+		return stated("MSET, MGET and DEL are not atomic across slots, and pipelines are ordered only within a slot. " +
+			"If clients rely on atomicity, set atomic-multikey yes. If they also rely on the order, set strict-order yes.")
+	case len(ordered) > 0 && len(unordered) > 0:
+		return []Finding{{
+			Result: Note, Nodes: unordered, Text: "Pipelines are not ordered across slots through these nodes, but through the others.",
+			Action: "Choose one value with `CONFIG SET strict-order`.",
+		}}
+	case len(split) > 0:
+		return []Finding{{
+			Result: Note, Nodes: split, Text: "MSET, MGET and DEL are not atomic through these nodes, but through the others.",
+			Action: "Choose one value with `CONFIG SET atomic-multikey`.",
+		}}
+	case len(ordered) == 0:
+		return stated("MSET, MGET and DEL are atomic across slots, but pipelines are ordered only within a slot. If clients need more, set strict-order yes.")
+	}
+	return stated("MSET, MGET and DEL are atomic, and pipelines are ordered across slots.")
+}
+
+// groupByChoice returns the addresses of the nodes whose choices match, and of the others that report any.
+func (f *Facts) groupByChoice(match func(*Choices) bool) (yes, no []string) {
 	for i := range f.Nodes {
 		switch n := &f.Nodes[i]; {
 		case n.Choices == nil:
-		case n.Choices.AtomicMultiKey:
+		case match(n.Choices):
 			yes = append(yes, n.Addr)
 		default:
 			no = append(no, n.Addr)
 		}
 	}
-	switch {
-	case len(yes) == 0:
-		return stated("MSET, MGET and DEL are not atomic across slots. If clients rely on that, set atomic-multikey yes.")
-	case len(no) == 0:
-		return stated("MSET, MGET and DEL are atomic across slots.")
-	}
-	return []Finding{{
-		Result: Note, Nodes: no, Text: "MSET, MGET and DEL are not atomic through these nodes, but through the others.",
-		Action: "Choose one value with `CONFIG SET atomic-multikey`.",
-	}}
+	return yes, no
 }
 
 func monitoring(f *Facts) []Finding {

@@ -46,6 +46,7 @@ func TestChoicesAreStated(t *testing.T) {
 		"because maxmemory is not set": func(f *Facts) { f.Nodes = f.Nodes[:1]; f.Nodes[0].MemoryLimit = 0 },
 		"are not atomic across slots":  func(f *Facts) { f.Nodes[0].Choices = &Choices{} },
 		"are atomic across slots":      func(f *Facts) { f.Nodes[0].Choices = &Choices{AtomicMultiKey: true} },
+		"are ordered across slots":     func(f *Facts) { f.Nodes[0].Choices = &Choices{AtomicMultiKey: true, StrictOrder: true} },
 		"No write waits for a replica": func(f *Facts) { f.Status.Replicas = 0 },
 		"TLS is off":                   func(*Facts) {},
 	} {
@@ -202,6 +203,12 @@ func TestExamine(t *testing.T) {
 			func(f *Facts) {
 				f.Nodes[0].Choices, f.Nodes[1].Choices = &Choices{AsyncAcks: true, ServesHTTP: true}, &Choices{AtomicMultiKey: true}
 			}, []string{"note durability [a] With acks primary", "note atomicity [a]", "note monitoring [b]"},
+		},
+		"different orders": {
+			func(f *Facts) {
+				f.Nodes[0].Choices = &Choices{ServesHTTP: true, AtomicMultiKey: true}
+				f.Nodes[1].Choices = &Choices{ServesHTTP: true, AtomicMultiKey: true, StrictOrder: true}
+			}, []string{"note atomicity [a] Pipelines are not ordered"},
 		},
 		"disk":       {func(f *Facts) { f.Status.Nodes[0].Disk = "full" }, []string{"problem disk [a]"}},
 		"user edits": {func(f *Facts) { f.Status.Nodes[0].UserEditsPending = true }, []string{"problem passwords [a]"}},

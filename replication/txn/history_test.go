@@ -2,6 +2,7 @@ package txn
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 )
@@ -101,7 +102,16 @@ func (s *sim) checkHistory() {
 			}
 		}
 	}
-	s.order(g, all)
+	s.order(g, all, func(r *request) bool { return r.ranAgain(s, logs, resetTerm) })
+}
+
+// ranAgain reports whether a delayed duplicate of the request has run after all of its slots had lost their data. The
+// deduplication records are part of that data, so nothing can tell the duplicate from a first attempt.
+func (r *request) ranAgain(s *sim, logs map[uint16][]string, resetTerm map[uint16]uint64) bool {
+	seen := r.seen(s)
+	survived := slices.ContainsFunc(seen, func(x slotRead) bool { return x.resetTerm == resetTerm[x.slot] })
+	logged := slices.ContainsFunc(seen, func(x slotRead) bool { return slices.Contains(logs[x.slot], r.token) })
+	return logged && !survived
 }
 
 // checkRequest checks what one request has done and seen.
@@ -142,8 +152,9 @@ func (s *sim) checkRequest(g *graph, r *request, logs map[uint16][]string, reset
 	}
 }
 
-// order adds the real-time edges, and checks for cycles with Kahn's algorithm.
-func (s *sim) order(g *graph, all []*request) {
+// order adds the real-time edges, and checks for cycles with Kahn's algorithm. The reply to a request that ran again
+// does not bound the time of that run.
+func (s *sim) order(g *graph, all []*request, ranAgain func(*request) bool) {
 	slices.SortFunc(all, func(a, b *request) int { return a.began - b.began })
 	ends := slices.SortedFunc(slices.Values(all), func(a, b *request) int { return a.ended - b.ended })
 	now, n := "", 0
@@ -153,7 +164,9 @@ func (s *sim) order(g *graph, all []*request) {
 			if now != "" {
 				g.edge(now, next)
 			}
-			g.edge(ends[n].token, next)
+			if !ranAgain(ends[n]) {
+				g.edge(ends[n].token, next)
+			}
 			now = next
 			n++
 		}
@@ -178,6 +191,44 @@ func (s *sim) order(g *graph, all []*request) {
 		}
 	}
 	if len(g.count) > 0 {
-		s.t.Fatalf("no order explains what %d requests have seen", len(g.count))
+		s.t.Fatalf("no order explains what these requests have seen:\n%s", g.describeCycle(all))
 	}
+}
+
+// describeCycle lists the requests of a shortest cycle, each before its successor. Kahn's algorithm must have left one.
+func (g *graph) describeCycle(all []*request) string {
+	var shortest []string
+	for _, token := range slices.Sorted(maps.Keys(g.count)) {
+		if cycle := g.cycleThrough(token); cycle != nil && (shortest == nil || len(cycle) < len(shortest)) {
+			shortest = cycle
+		}
+	}
+	var text strings.Builder
+	for _, token := range shortest {
+		text.WriteString(token)
+		if i := slices.IndexFunc(all, func(r *request) bool { return r.token == token }); i >= 0 {
+			r := all[i]
+			fmt.Fprintf(&text, ", steps %d to %d: %q -> %q", r.began, r.ended, r.commands, r.reply)
+		}
+		text.WriteByte('\n')
+	}
+	return text.String()
+}
+
+// cycleThrough returns a shortest cycle that begins at start, or nil.
+func (g *graph) cycleThrough(start string) []string {
+	seen := map[string]bool{}
+	for paths := [][]string{{start}}; len(paths) > 0; paths = paths[1:] {
+		path := paths[0]
+		for _, next := range g.after[path[len(path)-1]] {
+			if next == start {
+				return path
+			}
+			if !seen[next] {
+				seen[next] = true
+				paths = append(paths, append(slices.Clip(path), next))
+			}
+		}
+	}
+	return nil
 }

@@ -372,3 +372,9 @@ func TestSimulation(t *testing.T) {
 		simulate(t, seed, 6000)
 	}
 }
+
+// With these seeds, a group holds a duplicate of an answered request until the slots with its record have lost their data.
+func TestDuplicateOutlivesItsRecord(t *testing.T) {
+	simulate(t, 84, 6000)
+	simulate(t, 1992844899356789466, 6000)
+}

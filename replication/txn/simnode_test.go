@@ -113,8 +113,9 @@ func (k *keys) apply(data []byte) {
 	}
 }
 
+// answer records a reply. The record stands for the client's earlier requests too, so a late one must not replace it.
 func (k *keys) answer(request writeid.ID, _ uint16, reply []byte) {
-	if request.Origin != 0 {
+	if request.Origin != 0 && request.Number >= k.done[request.Origin].number {
 		k.done[request.Origin] = simDone{request.Number, string(reply)}
 	}
 }

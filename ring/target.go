@@ -28,10 +28,11 @@ type Goal struct {
 	Machines []string         // optional: the machine of each node; see NewDomains
 }
 
-// Target returns a balanced version of cur with the fewest moves. Primaries are within one slot of their weighted
-// share. Replicas are within about 2% or one slot, spread over their primary's partners (see partners.go), and in
-// distinct zones, and then on distinct machines, where possible. Open handoffs count as done. Target is idempotent,
-// except that slots inherited from excluded nodes are balanced by the next call.
+// Target returns a balanced version of cur with the fewest moves, unless that would have too many slot ranges (see
+// fragmentation.go). Primaries are within one slot of their weighted share. Replicas are within about 2% or one slot,
+// spread over their primary's partners (see partners.go), and in distinct zones, and then on distinct machines, where
+// possible. Open handoffs count as done. Target is idempotent, except that slots inherited from excluded nodes are
+// balanced by the next call.
 //
 // With Costs, nodes end up within 5% of their share of slots, primary bytes and total bytes, and within 10% for
 // operations, as far as slot sizes allow. A map within these bounds is left alone. Machines are ignored if keeping

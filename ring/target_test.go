@@ -183,6 +183,15 @@ func TestSuccessors(t *testing.T) {
 	}
 }
 
+// fewestMovesFragment reports whether the balanced map with the fewest moves has so many ranges that Target merges some.
+func fewestMovesFragment(t *testing.T, m *Map, goal Goal) bool {
+	t.Helper()
+	first := must(newTarget(m, goal))(t)
+	first.solveFrom(m)
+	balanced := ordered(synced(first.result()))
+	return defragment(balanced, maxRanges(len(first.node), goal.Replicas), first.slotWeights()) != balanced
+}
+
 // TestTargetInvariants checks Target while random nodes join, drain and change weight.
 func TestTargetInvariants(t *testing.T) {
 	testenv.CheckOnly(t, "it takes a second or so")
@@ -223,7 +232,9 @@ func TestTargetInvariants(t *testing.T) {
 			default:
 				checkTarget(r, want, replicas)
 			}
-			if extra := float64(plan.Primaries) - need; m.Slots[0].Primary != None && !free && (shape == 0 && extra != 0 || shape == 1 && extra > 0.05*need) {
+			extra := float64(plan.Primaries) - need
+			movesTooMuch := shape == 0 && extra != 0 || shape == 1 && extra > 0.05*need
+			if movesTooMuch && m.Slots[0].Primary != None && !free && !fewestMovesFragment(t, m, goal) {
 				r.Fatalf("%d slots move, the minimum is %.0f", plan.Primaries, need)
 			}
 			m = allSynced(want)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -14,10 +15,11 @@ import (
 
 func TestRatios(t *testing.T) {
 	testenv.CheckOnly(t, "it builds cached, and starts two clusters")
-	pattern, want := "base/[GS]ET", 4
+	pattern, want, programs := "base/[GS]ET", 4, testLauncher()
 	if testenv.Soak() {
 		testenv.Tool(t, "redis-server")
-		testenv.Tool(t, "valkey-server")
+		programs.valkeyDir = t.TempDir()
+		must(t, os.Symlink(testenv.Tool(t, string(testenv.Valkey9)), filepath.Join(programs.valkeyDir, subjectValkey)))
 		pattern, want = ".", len(cpuRatios())+len(typeRatios("", ""))
 	}
 	o, err := parseRatios(strings.Fields("-trials 1 -rounds 1 -keys 3000 -span 1ms -run "+pattern), t.Output())
@@ -25,7 +27,7 @@ func TestRatios(t *testing.T) {
 		t.Fatal(err)
 	}
 	var out strings.Builder
-	o.launcher, o.base = testLauncher(), filepath.Join(buildDir, "cached")
+	o.launcher, o.base = programs, filepath.Join(buildDir, "cached")
 	if err := runRatios(t.Context(), o, &out, t.Output()); err != nil {
 		t.Fatal(err)
 	}

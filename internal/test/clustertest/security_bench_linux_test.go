@@ -41,7 +41,7 @@ func runTrials(budget time.Duration, trial func()) {
 }
 
 func benchmarkTLSAgainstValkey(b *testing.B) {
-	valkey := testenv.Tool(b, "valkey-server")
+	valkey := testenv.Tool(b, string(testenv.Valkey9))
 	Binary(b)
 	results := newCostTable("Valkey, TLS", "ringcache, TLS")
 	runTrials(35*time.Second, func() {

@@ -55,6 +55,9 @@ func TestImportAppendOnlyDirectory(t *testing.T) {
 
 // loadedCopy starts a server on a copy of an append-only directory.
 func loadedCopy(t *testing.T, server testenv.Server, dir string) (addr string) {
+	if server == testenv.Redis7 {
+		server = testenv.Redis72 // 7.0 drops a consumer whose pending entries were all deleted
+	}
 	to := t.TempDir()
 	if err := os.CopyFS(filepath.Join(to, "appendonlydir"), os.DirFS(dir)); err != nil {
 		t.Fatal(err)

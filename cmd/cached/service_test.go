@@ -90,15 +90,16 @@ func TestDebianConf(t *testing.T) {
 	if got := next(); got != "STOPPING=1" {
 		t.Errorf("the node says %q", got)
 	}
-	if err := <-ended; err != nil {
-		t.Errorf("the node ends with %v", err)
-	}
+	exit := <-ended
 	if _, err := os.Stat(filepath.Join(dir, "data", "node.pid")); err == nil {
 		t.Error("the file with the process id outlives the node")
 	}
 	log, err := os.ReadFile(filepath.Join(dir, "data", "node.log"))
 	if err != nil {
 		t.Fatal(err)
+	}
+	if exit != nil {
+		t.Errorf("the node ends with %v\n%s%s", exit, log, stderr.String())
 	}
 	if n := strings.Count(string(log), "ignoring Redis settings that have no effect in ringcache: "); n != 1 {
 		t.Errorf("the log lists what has no effect %d times:\n%s", n, log)

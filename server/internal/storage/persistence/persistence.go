@@ -131,7 +131,7 @@ func (m *Manager) Close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), max(closeTimeout, hangTimeouts*m.opt.NodeTimeout))
 	defer cancel()
 	err := m.journal.Close(ctx)
-	if m.journal.State() == journal.Starting {
+	if m.journal.State() == journal.Starting && m.hasServed() {
 		err = errors.New("its first snapshot is incomplete")
 	}
 	if err == nil || m.journal.State() == journal.Off {

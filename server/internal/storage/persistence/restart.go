@@ -49,7 +49,7 @@ func (l *loading) report() (r control.JournalReport) {
 func (m *Manager) Admit(cluster *ring.Map) bool {
 	if m.admitted.Load() {
 		m.preserveIfBypassed(cluster)
-		return true
+		return m.hasServed()
 	}
 	self := cluster.IndexOf(m.opt.Self)
 	if self == ring.None || cluster.Nodes[self].Incarnation != m.opt.Incarnation {
@@ -67,10 +67,14 @@ func (m *Manager) Admit(cluster *ring.Map) bool {
 	s.space.budget.covered = s.Keyspace.PlainKeyBytes()
 	m.preserveUnlessSuperseded(cluster)
 	m.admitted.Store(true)
-	s.start()
-	m.supervisor.Store(s)
-	return true
+	if s.start(); s.Context.Err() == nil { // otherwise the node has closed before the journal was ready
+		m.supervisor.Store(s)
+	}
+	return m.hasServed()
 }
+
+// hasServed reports whether Admit has let the node use a map that has this process. Until then it accepts no write.
+func (m *Manager) hasServed() bool { return m.supervisor.Load() != nil }
 
 // endLoading discards what the node must not keep of its journal, and reports whether that can be continued.
 func (m *Manager) endLoading(cluster *ring.Map, self ring.Index) bool {

@@ -110,7 +110,7 @@ func expireRows() []*Row {
 			History: [][2]string{
 				{"2.8.0", "Returns -2 for a missing key."},
 			},
-			Fn: keyTtl,
+			Fn: keyTtl, Returns: ReturnsNumbers,
 		},
 		{
 			Name: "pttl", Arity: 2, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"keyspace"},
@@ -124,7 +124,7 @@ func expireRows() []*Row {
 			History: [][2]string{
 				{"2.8.0", "Returns -2 for a missing key."},
 			},
-			Fn: keyPttl,
+			Fn: keyPttl, Returns: ReturnsNumbers,
 		},
 		{
 			Name: "persist", Arity: 2, Flags: Write | FreesMemory | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"keyspace"},

@@ -39,7 +39,7 @@ func keyRows() []*Row {
 			History: [][2]string{
 				{"3.0.3", "Accepts multiple keys."},
 			},
-			Fanout: Fanout{Split: SplitKeys, Join: JoinSum, MayBeAtomic: true}, Fn: keyExists,
+			Fanout: Fanout{Split: SplitKeys, Join: JoinSum, MayBeAtomic: true}, Fn: keyExists, Returns: ReturnsNumbers,
 		},
 		{
 			Name: "type", Arity: 2, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"keyspace"},
@@ -124,7 +124,7 @@ func keyRows() []*Row {
 				{"3.2.0", "Renaming a key to itself is not an error."},
 			},
 			Fanout: Fanout{Strategy: MoveKey},
-			Edit:   EditRenameNX, ExtraBytes: renameCost, Grows: renamenxGrowth, Fn: keyRenamenx,
+			Edit:   EditRenameNX, ExtraBytes: renameCost, Grows: renamenxGrowth, Fn: keyRenamenx, Access: BulkAccess,
 		},
 		{
 			Name: "copy", Arity: -3, Flags: Write | DenyOOM | StoresResult | MovesValue, FirstKey: 1, LastKey: 2, KeyStep: 1, ACL: []string{"keyspace"},
@@ -150,7 +150,7 @@ func keyRows() []*Row {
 				KeyParam("key", 0),
 				IntParam("db"),
 			},
-			Fn: keyMove,
+			Fn: keyMove, Access: BulkAccess,
 		},
 		{
 			Name: "object", Arity: -2,
@@ -215,7 +215,7 @@ func keyRows() []*Row {
 			Group: "server", Since: "1.0.0", Complexity: "O(1)",
 			Summary: "Counts the keys in the selected database.",
 			Tips:    []string{"request_policy:all_shards", "response_policy:agg_sum"},
-			Route:   AllPrimaries, Fanout: Fanout{Join: JoinSum, PartFn: dbsizePart},
+			Route:   AllPrimaries, Fanout: Fanout{Join: JoinSum, PartFn: dbsizePart}, Returns: ReturnsNumbers,
 		},
 		{
 			Name: "flushall", Arity: -1, Flags: Write | FreesMemory, ACL: []string{"keyspace", "dangerous"},

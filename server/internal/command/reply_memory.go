@@ -180,7 +180,7 @@ func (c *Ctx) replyCopies() int {
 
 // meterOf returns the meter for the reply of a call, or nil. A script's reply has its own limit.
 func (c *Ctx) meterOf(row *Row) resp.Meter {
-	mayReturnData := row.Flags&(ReadOnly|StoresResult) != 0 || row.replyData != dataNever
+	mayReturnData := row.Flags&(ReadOnly|StoresResult) != 0 || row.mayReturnData()
 	switch {
 	case !mayReturnData || row.Flags&scripted != 0 || row.IsInternal():
 		return nil

@@ -85,7 +85,7 @@ func TestWritesAskBeforeReturningValues(t *testing.T) {
 	}
 	for i := range testTable.Len() {
 		row := testTable.At(i)
-		if returnsData := row.replyData != dataNever && row.Flags&(Write|scripted|StoresResult) == Write; returnsData && !slices.Contains(covered, row.FullName()) {
+		if returnsData := row.mayReturnData() && row.Flags&(Write|scripted|StoresResult) == Write; returnsData && !slices.Contains(covered, row.FullName()) {
 			t.Errorf("%s may return values, and has no case", row.FullName())
 		}
 	}

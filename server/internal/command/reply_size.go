@@ -5,36 +5,36 @@ import (
 	"slices"
 )
 
-// replyData says when the reply to a write may hold stored values.
-type replyData uint8
+// Returns says whether a reply may hold stored values, and so be of any size.
+type Returns uint8
 
+// The kinds of replies.
 const (
-	dataNever replyData = iota
-	dataWithGet
-	dataAlways
+	ReturnsDefault     Returns = iota // a read may return values, and so may a write that has a key spec with KeyAccess
+	ReturnsNumbers                    // only numbers, whatever the key specs say
+	ReturnsValues                     // for a write: values, whatever the key specs say
+	ReturnsValuesIfGet                // for a write: values only with the option GET, from argument 3 on
 )
 
-func replyDataOf(r *Row) replyData {
-	switch r.Name {
-	case "incr", "incrby", "incrbyfloat", "increx", "decr", "decrby", "hincrby", "hincrbyfloat", "zincrby", "setbit", "bitfield":
-		return dataNever // only numbers
-	case "set":
-		return dataWithGet
-	case "xclaim", "xautoclaim": // their key specs do not say so
-		return dataAlways
+// resolveReturns applies ReturnsDefault to a write, so that no call has to read the key specs.
+func (r *Row) resolveReturns() {
+	accesses := slices.ContainsFunc(r.Specs, func(s KeySpec) bool { return s.Flags&KeyAccess != 0 })
+	if r.Returns == ReturnsDefault && r.Has(Write) && accesses {
+		r.Returns = ReturnsValues
 	}
-	if r.Has(Write) && slices.ContainsFunc(r.Specs, func(s KeySpec) bool { return s.Flags&KeyAccess != 0 }) {
-		return dataAlways
-	}
-	return dataNever
+}
+
+// mayReturnData reports whether ReturnsData is true for any call.
+func (r *Row) mayReturnData() bool {
+	return r.Returns == ReturnsValues || r.Returns == ReturnsValuesIfGet
 }
 
 // ReturnsData reports whether the call is a write whose reply may hold stored values.
 func (r *Row) ReturnsData(args [][]byte) bool {
-	if r.replyData == dataWithGet {
+	if r.Returns == ReturnsValuesIfGet {
 		return len(args) > 3 && slices.ContainsFunc(args[3:], isGetOption)
 	}
-	return r.replyData == dataAlways
+	return r.Returns == ReturnsValues
 }
 
 // isGetOption compares only a prefix, because an option ends at a NUL.

@@ -149,6 +149,9 @@ type Row struct {
 	Arity int    // number of arguments, including command and subcommand names; -n means at least n
 	Flags Flag
 	Op    Op
+	// Returns and Access correct what the flags and key specs imply. Most rows need neither.
+	Returns Returns
+	Access  Access
 	entry
 
 	// Key positions, as in COMMAND INFO. They are 0 if there are no keys. A negative LastKey counts from the end.
@@ -223,7 +226,6 @@ type entry struct {
 	atomic   *Row
 	subs     index // finds the rows of Row.Sub by name
 
-	replyData replyData
 	valueType *registeredType // nil unless the row belongs to a ValueType
 }
 

@@ -120,7 +120,8 @@ const SkipHintMark = "@"
 // MaxMembersPerEffect limits the size of a generated SREM or ZREM.
 const MaxMembersPerEffect = 512
 
-// IsBulkEffect reports whether an effect is about as much work as a slice, or more.
+// IsBulkEffect reports whether an effect is about as much work as a slice, or more. An effect that lists its elements
+// is recognized by its length. The two that do not are recognized by name, which spares replicas a lookup per effect.
 func IsBulkEffect(args [][]byte) bool {
 	if len(args) == 4 && string(args[0]) == "LREM" {
 		return bytes.Contains(args[2], []byte(SkipHintMark))

@@ -86,7 +86,7 @@ func (t *Table) add(r, parent *Row) {
 		r.keyed = keyMany
 	}
 	r.simple = r.keyed == keyOne && r.Route == ByKey && r.Flags&(ReadOnly|Write) != 0 && !r.Has(PubSub)
-	r.replyData = replyDataOf(r)
+	r.resolveReturns()
 	if r.Patterns != nil {
 		r.Flags |= readsPatterns
 	}

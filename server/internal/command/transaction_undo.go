@@ -58,12 +58,7 @@ func (r *Row) mayLackReplyMemory(args [][]byte) bool {
 	if r.Flags&(ReadOnly|StoresResult) == 0 {
 		return r.ReturnsData(args)
 	}
-	switch r.Name { // common reads whose reply is a number
-	case "exists", "ttl", "pttl", "strlen", "llen", "hlen", "hexists", "scard", "sismember", "zcard", "zcount", "zscore",
-		"xlen", "dbsize":
-		return false
-	}
-	return true
+	return r.Returns != ReturnsNumbers
 }
 
 // beginTxnUndo starts the undo log.

@@ -53,13 +53,20 @@ func keySize(c *Ctx, db int, key []byte) int {
 	return 0
 }
 
+// Access says how much of its keys a command uses.
+type Access uint8
+
+// The kinds of access.
+const (
+	DefaultAccess Access = iota // PointAccess for a Fast command, unless it is Sliced and has a count
+	PointAccess                 // only a few elements, although the command is not Fast
+	BulkAccess                  // any amount, although the command is Fast: it may copy much
+)
+
 // IsPointAccess reports whether a call uses only a few elements of its keys.
 func IsPointAccess(row *Row, args [][]byte) bool {
-	switch row.Name {
-	case "lindex", "lmove", "rpoplpush":
-		return true
-	case "get", "mget", "hmget", "hgetex", "xclaim", "xautoclaim", "move", "renamenx": // fast, but may copy much
-		return false
+	if row.Access != DefaultAccess {
+		return row.Access == PointAccess
 	}
 	return row.Has(Fast) && (!row.Has(Sliced) || len(args) == 2)
 }

@@ -23,7 +23,7 @@ func Rows() []*command.Row {
 				command.IntParam("offset"),
 				command.IntParam("value"),
 			},
-			Grows: setbitGrowth, Fn: setbit,
+			Grows: setbitGrowth, Fn: setbit, Returns: command.ReturnsNumbers,
 		},
 		{
 			Name: "getbit", Arity: 3, Flags: command.ReadOnly | command.Fast, FirstKey: 1, LastKey: 1, KeyStep: 1,
@@ -131,7 +131,7 @@ func Rows() []*command.Row {
 								command.IntParam("offset"),
 								command.IntParam("increment")).WithToken("INCRBY")))).Opt().Repeated(),
 			},
-			Grows: bitfieldGrowth, Fn: bitfield,
+			Grows: bitfieldGrowth, Fn: bitfield, Returns: command.ReturnsNumbers,
 		},
 		{
 			Name: "bitfield_ro", Arity: -2, Flags: command.ReadOnly | command.Fast, FirstKey: 1, LastKey: 1, KeyStep: 1,

@@ -77,7 +77,7 @@ func exRows() []*command.Row {
 			Specs: []command.KeySpec{command.OneKeySpec(command.KeyRW|command.KeyAccess|command.KeyUpdate, 1).WithNotes(
 				"May change the TTL of fields")},
 			Params: []command.Param{command.KeyParam("key", 0), command.ExpirationParam(command.TokenParam("persist", "PERSIST")), fields},
-			Needs:  command.If(feature.Redis8, hasFreeOptionOrder), Fn: hgetex,
+			Needs:  command.If(feature.Redis8, hasFreeOptionOrder), Fn: hgetex, Access: command.BulkAccess,
 		},
 		{
 			Name: "hsetex", Arity: -6, Flags: command.Write | command.DenyOOM | command.Fast, Since: "8.0.0",

@@ -55,7 +55,7 @@ func basicRows() []*command.Row {
 			Summary: "Increments a hash field by an integer. A missing field counts as 0.",
 			Specs:   []command.KeySpec{command.OneKeySpec(command.KeyRW|command.KeyAccess|command.KeyUpdate, 1)},
 			Params:  []command.Param{command.KeyParam("key", 0), command.StrParam("field"), command.IntParam("increment")},
-			Fn:      hincrby,
+			Fn:      hincrby, Returns: command.ReturnsNumbers,
 		},
 		{
 			Name: "hincrbyfloat", Arity: 4, Flags: command.Write | command.DenyOOM | command.Fast, Since: "2.6.0", Complexity: "O(1)",
@@ -64,7 +64,7 @@ func basicRows() []*command.Row {
 			Params: []command.Param{
 				command.KeyParam("key", 0), command.StrParam("field"), command.TypedParam("increment", command.TypeDouble),
 			},
-			Fn: hincrbyfloat,
+			Fn: hincrbyfloat, Returns: command.ReturnsNumbers,
 		},
 	}
 }
@@ -86,7 +86,7 @@ func readRows() []*command.Row {
 			Complexity: "O(N) for N fields",
 			Summary:    "Returns the values of fields.", Specs: access,
 			Params: []command.Param{command.KeyParam("key", 0), command.StrParam("field").Repeated()},
-			Fn:     hmget,
+			Fn:     hmget, Access: command.BulkAccess,
 		},
 		{
 			Name: "hgetall", Arity: 2, Flags: command.ReadOnly, Since: "2.0.0", Complexity: whole, Tips: unordered,
@@ -110,7 +110,7 @@ func readRows() []*command.Row {
 			Name: "hlen", Arity: 2, Flags: command.ReadOnly | command.Fast, Since: "2.0.0", Complexity: "O(1)",
 			Summary: "Counts the fields of a hash.", Specs: look,
 			Params: []command.Param{command.KeyParam("key", 0)},
-			Fn:     hlen,
+			Fn:     hlen, Returns: command.ReturnsNumbers,
 		},
 		{
 			Name: "hstrlen", Arity: 3, Flags: command.ReadOnly | command.Fast, Since: "3.2.0", Complexity: "O(1)",
@@ -122,7 +122,7 @@ func readRows() []*command.Row {
 			Name: "hexists", Arity: 3, Flags: command.ReadOnly | command.Fast, Since: "2.0.0", Complexity: "O(1)",
 			Summary: "Checks whether a hash has a field.", Specs: look,
 			Params: []command.Param{command.KeyParam("key", 0), command.StrParam("field")},
-			Fn:     hexists,
+			Fn:     hexists, Returns: command.ReturnsNumbers,
 		},
 		{
 			Name: "hrandfield", Arity: -2, Flags: command.ReadOnly | command.Superlinear, Since: "6.2.0",

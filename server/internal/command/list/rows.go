@@ -107,7 +107,7 @@ func basicRows() []*command.Row {
 			Params: []command.Param{
 				command.KeyParam("key", 0),
 			},
-			Fn: llen,
+			Fn: llen, Returns: command.ReturnsNumbers,
 		},
 		{
 			Name: "lindex", Arity: 3, Flags: command.ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1,
@@ -119,7 +119,7 @@ func basicRows() []*command.Row {
 				command.KeyParam("key", 0),
 				command.IntParam("index"),
 			},
-			Fn: lindex,
+			Fn: lindex, Access: command.PointAccess,
 		},
 		{
 			Name: "lset", Arity: 4, Flags: command.Write | command.DenyOOM, FirstKey: 1, LastKey: 1, KeyStep: 1,
@@ -224,7 +224,7 @@ func basicRows() []*command.Row {
 					command.TokenParam("right", "RIGHT")),
 			},
 			Fanout: command.Fanout{Strategy: command.MoveElement},
-			AddsAt: 2, Fn: lmove,
+			AddsAt: 2, Fn: lmove, Access: command.PointAccess,
 		},
 		{
 			Name: "rpoplpush", Arity: 3, Flags: command.Write | command.DenyOOM | command.Pushes, FirstKey: 1, LastKey: 2, KeyStep: 1,
@@ -241,7 +241,7 @@ func basicRows() []*command.Row {
 			},
 			Deprecated: command.Deprecation{Since: "6.2.0", By: "`LMOVE` with `RIGHT` and `LEFT`"},
 			Fanout:     command.Fanout{Strategy: command.MoveElement},
-			AddsAt:     2, Fn: rpoplpush,
+			AddsAt:     2, Fn: rpoplpush, Access: command.PointAccess,
 		},
 		{
 			Name: "lmpop", Arity: -4, Flags: command.Write | command.Sliced | command.MovableKeys, Keys: command.NumKeys,

@@ -47,7 +47,7 @@ func allRows() []*command.Row {
 				command.KeyParam("key", 0),
 				command.StrParam("member"),
 			},
-			Fn: sismember,
+			Fn: sismember, Returns: command.ReturnsNumbers,
 		},
 		{
 			Name: "smismember", Arity: -3, Flags: command.ReadOnly | command.Fast, FirstKey: 1, LastKey: 1, KeyStep: 1,
@@ -80,7 +80,7 @@ func allRows() []*command.Row {
 			Params: []command.Param{
 				command.KeyParam("key", 0),
 			},
-			Fn: scard,
+			Fn: scard, Returns: command.ReturnsNumbers,
 		},
 		{
 			Name: "spop", Arity: -2, Flags: command.Write | command.Sliced | command.Fast, FirstKey: 1, LastKey: 1, KeyStep: 1,

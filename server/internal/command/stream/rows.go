@@ -79,6 +79,7 @@ func allRows() []*command.Row {
 			Name: "xlen", Arity: 2, Flags: command.ReadOnly | command.Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"stream"},
 			Group: "stream", Since: "5.0.0", Complexity: "O(1)", Summary: "Counts the entries of a stream.",
 			Specs: []command.KeySpec{command.OneKeySpec(command.KeyRO, 1)}, Params: keyPlus(), Fn: xlen,
+			Returns: command.ReturnsNumbers,
 		},
 		{
 			Name: "xrange", Arity: -4, Flags: command.ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"stream"},
@@ -240,7 +241,7 @@ func pendingRows() []*command.Row {
 				command.TypedParam("unix-time-milliseconds", command.TypeUnixTime).WithToken("TIME").Opt(),
 				command.IntParam("count").WithToken("RETRYCOUNT").Opt(), command.TokenParam("force", "FORCE").Opt(),
 				command.TokenParam("justid", "JUSTID").Opt(), command.StrParam("lastid").WithToken("LASTID").Opt()),
-			ExtraBytes: pendingPerArgCost, Fn: xclaim,
+			ExtraBytes: pendingPerArgCost, Fn: xclaim, Returns: command.ReturnsValues, Access: command.BulkAccess,
 		},
 		{
 			Name: "xautoclaim", Arity: -6, Flags: command.Write | command.Fast, FirstKey: 1, LastKey: 1, KeyStep: 1,
@@ -254,7 +255,7 @@ func pendingRows() []*command.Row {
 			History: [][2]string{
 				{"7.0.0", "The reply includes the IDs of pending entries that were deleted."},
 			},
-			ExtraBytes: autoclaimCost, Fn: xautoclaim,
+			ExtraBytes: autoclaimCost, Fn: xautoclaim, Returns: command.ReturnsValues, Access: command.BulkAccess,
 		},
 	}
 }

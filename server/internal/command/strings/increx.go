@@ -28,7 +28,7 @@ func increxRow() *command.Row {
 			command.ExpirationParam(command.TokenParam("persist", "PERSIST")),
 			command.TokenParam("enx", "ENX").Opt(),
 		},
-		Needs: command.Always(feature.Redis8), Fn: increx,
+		Needs: command.Always(feature.Redis8), Fn: increx, Returns: command.ReturnsNumbers,
 	}
 }
 

@@ -40,6 +40,7 @@ func basicRows() []*command.Row {
 			},
 			Note:    compareNote,
 			ValueAt: 2, Needs: command.IfOption(feature.Redis8, 3, "ifeq", "ifne", "ifdeq", "ifdne"), Fn: set,
+			Returns: command.ReturnsValuesIfGet,
 		},
 		{
 			Name: "get", Arity: 2, Flags: command.ReadOnly | command.Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
@@ -49,7 +50,7 @@ func basicRows() []*command.Row {
 			Params: []command.Param{
 				command.KeyParam("key", 0),
 			},
-			Fn: get,
+			Fn: get, Access: command.BulkAccess,
 		},
 		{
 			Name: "getex", Arity: -2, Flags: command.Write | command.Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
@@ -146,7 +147,7 @@ func basicRows() []*command.Row {
 			Params: []command.Param{
 				command.KeyParam("key", 0),
 			},
-			Fn: strlen,
+			Fn: strlen, Returns: command.ReturnsNumbers,
 		},
 		{
 			Name: "setnx", Arity: 3, Flags: command.Write | command.DenyOOM | command.Fast, FirstKey: 1, LastKey: 1, KeyStep: 1,
@@ -197,6 +198,7 @@ func basicRows() []*command.Row {
 				command.KeyParam("key", 0).Repeated(),
 			},
 			Fanout: command.Fanout{Split: command.SplitKeys, Join: command.JoinKeys, MayBeAtomic: true}, Fn: mget,
+			Access: command.BulkAccess,
 		},
 		{
 			Name: "mset", Arity: -3, Flags: command.Write | command.DenyOOM, FirstKey: 1, LastKey: -1, KeyStep: 2, ACL: []string{"string"},
@@ -230,7 +232,7 @@ func basicRows() []*command.Row {
 			Params: []command.Param{
 				command.KeyParam("key", 0),
 			},
-			Fn: incr,
+			Fn: incr, Returns: command.ReturnsNumbers,
 		},
 		{
 			Name: "incrby", Arity: 3, Flags: command.Write | command.DenyOOM | command.Fast, FirstKey: 1, LastKey: 1, KeyStep: 1,
@@ -241,7 +243,7 @@ func basicRows() []*command.Row {
 				command.KeyParam("key", 0),
 				command.IntParam("increment"),
 			},
-			Fn: incrby,
+			Fn: incrby, Returns: command.ReturnsNumbers,
 		},
 		{
 			Name: "incrbyfloat", Arity: 3, Flags: command.Write | command.DenyOOM | command.Fast | command.ImageEffect,
@@ -253,7 +255,7 @@ func basicRows() []*command.Row {
 				command.KeyParam("key", 0),
 				command.TypedParam("increment", command.TypeDouble),
 			},
-			Fn: incrbyfloat,
+			Fn: incrbyfloat, Returns: command.ReturnsNumbers,
 		},
 		{
 			Name: "decr", Arity: 2, Flags: command.Write | command.DenyOOM | command.Fast, FirstKey: 1, LastKey: 1, KeyStep: 1,
@@ -263,7 +265,7 @@ func basicRows() []*command.Row {
 			Params: []command.Param{
 				command.KeyParam("key", 0),
 			},
-			Fn: decr,
+			Fn: decr, Returns: command.ReturnsNumbers,
 		},
 		{
 			Name: "decrby", Arity: 3, Flags: command.Write | command.DenyOOM | command.Fast, FirstKey: 1, LastKey: 1, KeyStep: 1,
@@ -274,7 +276,7 @@ func basicRows() []*command.Row {
 				command.KeyParam("key", 0),
 				command.IntParam("decrement"),
 			},
-			Fn: decrby,
+			Fn: decrby, Returns: command.ReturnsNumbers,
 		},
 		{
 			Name: "lcs", Arity: -3, Flags: command.ReadOnly | command.Superlinear | command.SelfLock | command.Slow,

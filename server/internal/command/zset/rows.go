@@ -45,7 +45,7 @@ func memberRows() []*command.Row {
 				command.IntParam("increment"),
 				command.StrParam("member"),
 			},
-			AddsAt: 1, Displaces: namesExistingMember, Fn: zincrby,
+			AddsAt: 1, Displaces: namesExistingMember, Fn: zincrby, Returns: command.ReturnsNumbers,
 		},
 		{
 			Name: "zrem", Arity: -3, Flags: command.Write | command.Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
@@ -72,7 +72,7 @@ func memberRows() []*command.Row {
 				command.KeyParam("key", 0),
 				command.StrParam("member"),
 			},
-			Fn: zscore,
+			Fn: zscore, Returns: command.ReturnsNumbers,
 		},
 		{
 			Name: "zmscore", Arity: -3, Flags: command.ReadOnly | command.Fast, FirstKey: 1, LastKey: 1, KeyStep: 1,
@@ -95,7 +95,7 @@ func memberRows() []*command.Row {
 			Params: []command.Param{
 				command.KeyParam("key", 0),
 			},
-			Fn: zcard,
+			Fn: zcard, Returns: command.ReturnsNumbers,
 		},
 		{
 			Name: "zcount", Arity: 4, Flags: command.ReadOnly | command.Fast, FirstKey: 1, LastKey: 1, KeyStep: 1,
@@ -108,7 +108,7 @@ func memberRows() []*command.Row {
 				command.TypedParam("min", command.TypeDouble),
 				command.TypedParam("max", command.TypeDouble),
 			},
-			Fn: zcount,
+			Fn: zcount, Returns: command.ReturnsNumbers,
 		},
 		{
 			Name: "zlexcount", Arity: 4, Flags: command.ReadOnly | command.Fast, FirstKey: 1, LastKey: 1, KeyStep: 1,

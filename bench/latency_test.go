@@ -32,7 +32,7 @@ func TestOfferedRateFollowsSlowestSubject(t *testing.T) {
 		r.add(cell{name, p}, metricOps, ops)
 	}
 	if a, b := r.offeredRate(&suite[0], p), r.offeredRate(&suite[1], p); a != 150 || b != 250 {
-		t.Errorf("offered %v beside Valkey and %v beside memcached, want 150 and 250", a, b)
+		t.Errorf("offered %v against Valkey and %v against memcached, want 150 and 250", a, b)
 	}
 }
 

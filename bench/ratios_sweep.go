@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// The sweep runs common commands on one node beside Valkey, each at a small and a large size.
+// The sweep runs common commands on one node and on Valkey, each at a small and a large size.
 const (
 	sweepRounds, sweepClients, sweepDepth = 3, 2, 16
 	sweepSmall, sweepLarge                = 20, 1000

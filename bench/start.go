@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// startPoll is the pause between attempts to write. It is small beside the few milliseconds in which Valkey starts.
+// startPoll is the pause between attempts to write. It is small compared with the few milliseconds in which Valkey
+// starts.
 const startPoll = 500 * time.Microsecond
 
 func parseStart(args []string, stderr io.Writer) (*options, error) {

@@ -34,8 +34,8 @@ type memoryUsage struct {
 }
 
 // softLimit returns the memory that the keyspace and the reserve leave. The heap may grow by a quarter if the container
-// has room for that, because a limit near its live size makes the GC run continuously. Buffers do not count for that:
-// they are cheap to mark.
+// has the memory for that, because a limit near its live size makes the GC run continuously. Buffers do not count for
+// that: they are cheap to mark.
 func (u memoryUsage) softLimit() int64 {
 	needed := u.overhead + u.live
 	growth := min(u.live/4, u.scanned, sizing.HeapCeiling(u.limit, u.offHeap)-needed)

@@ -15,7 +15,10 @@ func ParseInt(b []byte) (int64, bool) {
 	if neg {
 		d = b[1:]
 	}
-	if len(d) == 0 || d[0] < '0' || d[0] > '9' || d[0] == '0' && len(b) > 1 {
+	if len(d) == 0 {
+		return 0, false
+	}
+	if leadingZero := d[0] == '0' && len(b) > 1; leadingZero { // or -0
 		return 0, false
 	}
 	var v uint64

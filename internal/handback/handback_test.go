@@ -145,7 +145,7 @@ func addOutdated(t *testing.T, dir string) {
 	put(t, dir, "appendonlydir/appendonly.aof.1.incr.aof", write)
 	seen := takeover.Record{}.Note(takeover.Find(dir, defaultNames), true)
 	must(t, seen.Write(dir))
-	refusesUnchanged(t, Options{Dir: dir}, "may have newer keys") // to have started beside them is not enough
+	refusesUnchanged(t, Options{Dir: dir}, "may have newer keys") // a start with them present is not enough
 	seen.Older, seen.Ignored = seen.Ignored, nil
 	must(t, seen.Write(dir))
 }

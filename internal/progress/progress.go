@@ -23,7 +23,7 @@ const (
 	// maxSetbacks is how often a measure may lose ground, and still count as progress when it recovers: a node may die
 	// in the middle of a long copy. After that, it must exceed its best value.
 	maxSetbacks = 3
-	// While Left does not fall, at most copyFactor times Size, plus copySlackBytes, count as progress. That leaves room
+	// While Left does not fall, at most copyFactor times Size, plus copySlackBytes, count as progress. That is enough
 	// for several replicas and a less compact encoding. Further bytes are clients' writes, or repeated syncs.
 	copyFactor, copySlackBytes = 8, 16 << 20
 )

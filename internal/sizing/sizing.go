@@ -57,7 +57,7 @@ type Marks struct {
 	Overfull bool
 }
 
-// allowance returns what a container leaves beside the advised maxmemory.
+// allowance returns what a container has in addition to the advised maxmemory.
 func allowance(memory int64) int64 { return memory - Advised(memory) }
 
 // Reserve returns the part of the allowance that is not for buffers: the executable, the control plane, page tables,
@@ -77,8 +77,8 @@ func HeapLimit(memory, offHeap int64) int64 {
 	return memory - max(memory/10, Allowance*3/8) - offHeap
 }
 
-// HeapCeiling is like HeapLimit, but leaves only what the process needs to survive. Up to there, a large heap gets room
-// for garbage.
+// HeapCeiling is like HeapLimit, but leaves only what the process needs to survive. Up to there, a large heap gets
+// memory for garbage.
 func HeapCeiling(memory, offHeap int64) int64 {
 	if memory == 0 {
 		return math.MaxInt64
@@ -119,7 +119,7 @@ func KeyCeiling(memory int64) int64 {
 // none.
 func MarksFor(memory, maxMemory, keys int64) Marks {
 	if memory == 0 {
-		const none = math.MaxInt64 / 4 // leaves room for sums
+		const none = math.MaxInt64 / 4 // so that sums do not overflow
 		return Marks{Soft: none, Hard: none, Limit: none, Spare: none, SpareAtRest: none, LargestValue: none}
 	}
 	usable, least := memory-Reserve(memory), leastSpare(memory)
@@ -131,7 +131,7 @@ func MarksFor(memory, maxMemory, keys int64) Marks {
 	m.Limit = (m.Hard + m.Spare) / 2
 	// Admission assumes a full cache, so that filling it disconnects nobody.
 	m.Soft = hard(spare(max(keys, min(maxMemory, Advised(memory))))) / 3
-	if maxMemory > 0 { // a larger value would evict every key, and a replica could not hold it beside its own
+	if maxMemory > 0 { // a larger value would evict every key, and a replica could not hold it as well as its own
 		m.LargestValue = min(usable, max(usable/2, maxMemory))
 		m.Overfull = keys > max(usable-least, Footprint(maxMemory))
 	}

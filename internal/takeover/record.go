@@ -28,7 +28,7 @@ type Record struct {
 	Loaded []string `json:"loaded,omitempty"`
 	// Older has those of files that are known to precede the node's keys, but are not what Redis would load.
 	Older []string `json:"older,omitempty"`
-	// Ignored has those of the other files that the node has run beside.
+	// Ignored has those of the other files that were present while the node ran.
 	Ignored []string `json:"ignored,omitempty"`
 	// Origin is zero unless a release after 0.4.0 has loaded files of Redis.
 	Origin Origin `json:"origin,omitzero"`
@@ -99,8 +99,8 @@ func (r Record) Standing(f Files, which File) Standing {
 	return New
 }
 
-// Note returns the record of a node that runs beside these files. outdates says that its journal may be newer than
-// those that are new, which then count as ignored.
+// Note returns the record of a node that runs with these files present. outdates says that its journal may be newer
+// than those that are new, which then count as ignored.
 func (r Record) Note(f Files, outdates bool) Record {
 	next := Record{Origin: r.Origin}
 	for _, which := range []File{RDB, AOF} {

@@ -78,7 +78,8 @@ func TestSmallContainers(t *testing.T) {
 	}
 }
 
-// TestFiltersInSmallContainer asks for Bloom filters that each fit into maxmemory, but not beside the other keys.
+// TestFiltersInSmallContainer asks for Bloom filters that each fit into maxmemory, but not together with the other
+// keys.
 func TestFiltersInSmallContainer(t *testing.T) {
 	testenv.SoakOnly(t, "it fills a container")
 	client := startInContainers(t, 1, 256).Nodes[0].Client()

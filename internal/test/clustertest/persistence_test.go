@@ -164,7 +164,7 @@ func TestStopAndStartAllNodes(t *testing.T) {
 func checkAppendOnlyRefused(t *testing.T, n *Node) {
 	t.Helper()
 	if err := n.Client().ConfigSet(t.Context(), "appendonly", "yes").Err(); err == nil || !strings.Contains(err.Error(), "upgrade") {
-		t.Errorf("appendonly beside an old node: %v", err)
+		t.Errorf("appendonly with an old node: %v", err)
 	}
 }
 

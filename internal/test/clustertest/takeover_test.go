@@ -388,7 +388,7 @@ func TestTakeoverChecksFirst(t *testing.T) {
 	n.wait()
 }
 
-// Redis has default save rules. A directory that has run without a journal may have no room for one.
+// Redis has default save rules. A directory that has run without a journal may have no space for one.
 func TestConfigFileWithoutSave(t *testing.T) {
 	parallel(t)
 	conf := filepath.Join(t.TempDir(), "redis.conf")

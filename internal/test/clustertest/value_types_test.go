@@ -278,7 +278,7 @@ func TestValueTypes(t *testing.T) {
 	k.check("a restore")
 }
 
-// valueTypesExclude checks that no typed key is created beside an older node, and that afterwards such a node can
+// valueTypesExclude checks that no typed key is created while an older node runs, and that afterwards such a node can
 // neither join nor restart.
 func valueTypesExclude(t *testing.T, former string) {
 	c := Start(t, Options{Nodes: 1, Args: []string{"--node-timeout", FailoverTimeout}})
@@ -300,7 +300,7 @@ func valueTypesExclude(t *testing.T, former string) {
 	}
 	for _, args := range calls {
 		if err := cl.Do(t.Context(), args...).Err(); !strings.Contains(fmt.Sprint(err), "all nodes are upgraded") {
-			t.Errorf("%q beside an old node: %v", args, err)
+			t.Errorf("%q with an old node: %v", args, err)
 		}
 	}
 	calls.checkNotForwarded(t, old)

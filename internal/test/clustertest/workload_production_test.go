@@ -19,7 +19,7 @@ const (
 	appRetryAfter = 500 * time.Millisecond
 )
 
-// burstPace is the default pace. `make check` needs few bursts beside those at its faults.
+// burstPace is the default pace. `make check` needs few bursts besides those at its faults.
 func burstPace() time.Duration {
 	if measured() {
 		return 30 * time.Millisecond

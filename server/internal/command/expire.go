@@ -47,10 +47,12 @@ func expireConditions(c *Ctx) (cond ExpireCondition, ok bool) {
 
 // Allows reports whether the expiry at may replace old. An old of 0 means no expiry, and counts as infinite.
 func (cond ExpireCondition) Allows(old, at int64) bool {
+	persistent := old == 0
+	extends, shortens := !persistent && at > old, persistent || at < old
 	switch {
-	case cond.NX && old != 0, cond.XX && old == 0:
+	case cond.NX && !persistent, cond.XX && persistent:
 		return false
-	case cond.GT && (old == 0 || at <= old), cond.LT && old != 0 && at >= old:
+	case cond.GT && !extends, cond.LT && !shortens:
 		return false
 	}
 	return true

@@ -37,7 +37,7 @@ func (c *Ctx) freeFootprint() int64 {
 	return c.Node.MaxFootprint() - c.KS.Footprint() - c.KS.Overhead().Total()
 }
 
-// lacksCapacity reports whether n more bytes do not fit beside all present values.
+// lacksCapacity reports whether n more bytes do not fit in addition to all present values.
 func (c *Ctx) lacksCapacity(n int) bool {
 	checked := n >= minCheckedGrowth || n >= minCheckedNestedGrowth && c.nested()
 	return checked && int64(n) > c.freeFootprint()
@@ -49,8 +49,8 @@ func (c *Ctx) neverFits(value int) bool {
 }
 
 // ExceedsMaxMemory reports whether a value of n bytes could never fit, so that a short command must not create it.
-// A large one must also fit beside all present values, since eviction comes later, and growth may copy the old value.
-// A replica cannot refuse what its primary has accepted, and always gets false.
+// A large one must also fit in addition to all present values, since eviction comes later, and growth may copy the old
+// value. A replica cannot refuse what its primary has accepted, and always gets false.
 func (c *Ctx) ExceedsMaxMemory(n int) bool {
 	if c.Node == nil || c.Applying() {
 		return false
@@ -197,7 +197,7 @@ type GrowthCall struct {
 // GrowthCall returns the running call, for a handler that estimates its memory as Row.Grows would.
 func (c *Ctx) GrowthCall() GrowthCall { return GrowthCall{c: c, Args: c.Args, db: c.DB} }
 
-// Fits reports whether n more bytes fit beside all present values.
+// Fits reports whether n more bytes fit in addition to all present values.
 func (g GrowthCall) Fits(n int) bool { return g.c.Node == nil || !g.c.lacksCapacity(n) }
 
 // Hash hashes a member with the keyspace's seed, so that clients cannot bias a sample.

@@ -24,7 +24,7 @@ import (
 // Rejected: estimating a reply from the size of its key, which would refuse replies that fit; and running a read twice
 // to measure it, which would count its keys twice and double its time.
 
-// ErrNoMemoryForReply answers a command whose reply does not fit beside this node's keys.
+// ErrNoMemoryForReply answers a command whose reply does not fit in addition to this node's keys.
 const ErrNoMemoryForReply = "OOM the reply does not fit into the free memory of this node"
 
 // NoMemoryReply is that error as a reply.
@@ -52,7 +52,7 @@ const (
 // ReplyMemory is the memory of the replies that a node is building. It is safe for concurrent use.
 type ReplyMemory struct {
 	Ledger interface {
-		Headroom() int64    // returns how many more bytes fit beside the keys
+		Headroom() int64    // returns how many more bytes fit in addition to the keys
 		Keeps(n int64) bool // reports whether n more bytes would cost no client its connection
 		CollectFor(n int64) // frees garbage in the background, if n more bytes need its memory
 	}
@@ -75,10 +75,10 @@ func (c *Ctx) ReplyFits(bytes int) bool {
 	return int64(bytes) <= c.spareForReply()
 }
 
-// LargestReply returns the size in bytes up to which a reply fits beside that many bytes that the ledger does not know.
-// Any goroutine may call it.
-func (c *Ctx) LargestReply(beside int) int {
-	return int(min(max(c.spareForReply()-int64(beside), minRefusedReply), math.MaxInt))
+// LargestReply returns the size in bytes up to which a reply fits in addition to that many bytes that the ledger does
+// not know. Any goroutine may call it.
+func (c *Ctx) LargestReply(otherBytes int) int {
+	return int(min(max(c.spareForReply()-int64(otherBytes), minRefusedReply), math.MaxInt))
 }
 
 func (c *Ctx) spareForReply() int64 {

@@ -13,7 +13,7 @@ import "time"
 // Rejected: predicting refusals from the sizes of keys. The transaction's own writes change those, and small replies
 // add up.
 
-// ErrNoMemoryForUndo is why a transaction is rolled back if its undo log does not fit beside this node's keys.
+// ErrNoMemoryForUndo is why a transaction is rolled back if its undo log does not fit in addition to this node's keys.
 const ErrNoMemoryForUndo = "OOM the values that the transaction replaces do not fit into the free memory of this node"
 
 // ErrWriteSkipped is the reply to such a write.

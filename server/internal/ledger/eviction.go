@@ -50,7 +50,7 @@ func (l *Ledger) evictExcess(m *marks, now time.Duration) {
 	}
 	l.free(used-l.lifted(m, m.Hard), func(h *Holder) bool { return h.isSlow(now, m.slowAfter()) })
 	// Keys make way for a large request.
-	limit := min(beside(l.largeBytes(), m.Limit), m.reachable)
+	limit := min(raisedMark(l.largeBytes(), m.Limit), m.reachable)
 	if l.outputBytes() <= m.Soft/2 { // nothing grows unasked, so the admitted requests may finish
 		limit = m.reachable
 	}

@@ -43,11 +43,11 @@ func (m *marks) largest() int64 { return m.Spare - m.forOthers() }
 // canEverTake reports whether a request of n bytes fits once keys have been evicted for it.
 func (m *marks) canEverTake(n int64) bool { return n <= m.reachable-m.forOthers() }
 
-// beside returns what becomes of a mark while one request takes n bytes. The others keep a third of it.
-func beside(n, mark int64) int64 { return max(mark, n+mark/3) }
+// raisedMark returns what becomes of a mark while one request takes n bytes. The others keep a third of it.
+func raisedMark(n, mark int64) int64 { return max(mark, n+mark/3) }
 
-// raised is like beside, within the spare memory.
-func (m *marks) raised(n, mark int64) int64 { return min(beside(n, mark), m.Spare) }
+// raised is like raisedMark, within the spare memory.
+func (m *marks) raised(n, mark int64) int64 { return min(raisedMark(n, mark), m.Spare) }
 
 // largeBytes returns what the large request or the long commands may take.
 func (l *Ledger) largeBytes() int64 { return max(l.overdrawn.Load(), l.bytes[Work].Load()) }
@@ -95,7 +95,7 @@ type Verdict uint8
 const (
 	Fits       Verdict = iota
 	FitsLater          // once other buffers have drained, garbage is collected, or keys are evicted
-	DoesNotFit         // not beside the keys
+	DoesNotFit         // the keys leave too little
 )
 
 // IsSmall reports whether a frame from another node is so small that it always fits: its sender has admitted it.

@@ -117,7 +117,7 @@ type marks struct {
 	offHeap     int64
 	evicts      bool
 	staging     bool  // values from other nodes are arriving in the keyspace
-	heapLimit   int64 // the heap's share beside a full cache
+	heapLimit   int64 // the heap's share when the cache is full
 	heapCeiling int64 // what the container has for the heap now, less the overshoot
 	reachable   int64 // what Spare can become through eviction and compaction
 	maxClients  int64
@@ -210,7 +210,7 @@ func (l *Ledger) Share(b []byte) (release func()) {
 // MayKeep reports whether n bytes that would only save work later may stay.
 func (l *Ledger) MayKeep(n int) bool { return int64(n) <= l.marks.Load().Soft/2 || !l.Tight() }
 
-// Free returns how many more bytes fit beside the keys. It may be negative.
+// Free returns how many more bytes fit in addition to the keys. It may be negative.
 func (l *Ledger) Free() int64 { return l.marks.Load().Spare - l.committed() }
 
 // Headroom is like Free, but leaves out what is only promised or estimated, which includes the budget of long commands.

@@ -150,7 +150,7 @@ func (lp *Loop) PoolBytes(loops int) int {
 // LargestValue returns the length of the longest argument that the node can take.
 func (lp *Loop) LargestValue() int { return int(min(lp.ledger.marks.Load().LargestValue, math.MaxInt)) }
 
-// Exhausted reports whether n more bytes would not fit beside the keys.
+// Exhausted reports whether n more bytes would not fit in addition to the keys.
 func (lp *Loop) Exhausted(n int) bool {
 	return lp.tight && lp.ledger.used()+int64(n) > lp.ledger.marks.Load().Spare
 }

@@ -75,11 +75,11 @@ func (p *pass) readGoals() {
 		if g.reached = p.reached(slot, from, place); g.reached || slot.Primary == ring.None || !p.reachable(from, place) {
 			continue
 		}
-		lacksRoom := func(c ring.Index) bool {
+		lacksMemory := func(c ring.Index) bool {
 			n := place[c]
 			return from.Bytes > capacity[n] && n != slot.Primary && slot.ReplicaAt(n) < 0
 		}
-		if lacksRoom(from.Primary) || slices.ContainsFunc(from.Copies(), lacksRoom) {
+		if lacksMemory(from.Primary) || slices.ContainsFunc(from.Copies(), lacksMemory) {
 			continue // it is abandoned, unless other goals free memory first
 		}
 		*g = goal{active: true, handoffCost: uint8(p.handoffCost(from.Slot)), primary: place[from.Primary], replicas: noReplicas, bytes: from.Bytes}

@@ -203,29 +203,46 @@ func ValidateReport(r *Report) error {
 // ReportChanged reports whether r differs from before in more than Keys, MemoryBytes and OpsPerSec. A report that
 // requests slot changes always counts as changed.
 func ReportChanged(r *Report, before *Report) bool {
-	if len(r.Synced)+len(r.Behind)+len(r.Released)+len(r.Refused) > 0 || !bytes.Equal(r.NonEmpty, before.NonEmpty) {
-		return true
-	}
-	sameStreams := maps.Equal(r.Unconfirmed, before.Unconfirmed) && maps.Equal(r.Backlogs, before.Backlogs)
-	if r.CopiesEpoch != before.CopiesEpoch || !sameStreams || !maps.Equal(r.Links, before.Links) {
-		return true
-	}
-	if (r.Replicas == nil) != (before.Replicas == nil) || r.Replicas != nil && *r.Replicas != *before.Replicas {
-		return true
-	}
-	if r.NoAppendOnly != before.NoAppendOnly || r.UserEditsPending != before.UserEditsPending || r.Sentinel != before.Sentinel {
-		return true
-	}
-	if r.SyncBytes != before.SyncBytes || r.Operations != before.Operations || r.IgnoresPassword != before.IgnoresPassword {
-		return true
-	}
-	if r.ClockOffset != before.ClockOffset || r.PasswordTag != before.PasswordTag || r.SlowDisk != before.SlowDisk {
-		return true
-	}
-	return r.PID != before.PID || r.Disk != before.Disk || r.MemoryLimit != before.MemoryLimit || r.Open != before.Open || r.OpenBus != before.OpenBus ||
-		r.ShardPort != before.ShardPort || r.TLSPorts != before.TLSPorts || r.Leaving != before.Leaving || r.Demoted != before.Demoted || r.MayExit != before.MayExit ||
-		r.Epoch != before.Epoch || !maps.Equal(r.Settings, before.Settings) || !maps.Equal(r.NodeFlags, before.NodeFlags) ||
-		r.Bus != before.Bus || r.Warming != before.Warming || r.Hostname != before.Hostname || r.Journal != before.Journal
+	requestsSlotChanges := len(r.Synced)+len(r.Behind)+len(r.Released)+len(r.Refused) > 0
+	sameState := sameCopies(r, before) && sameHealth(r, before) && sameLifecycle(r, before)
+	sameSetup := sameEndpoints(r, before) && sameSettings(r, before) && sameAccess(r, before)
+	return requestsSlotChanges || !sameState || !sameSetup
+}
+
+func sameCopies(a, b *Report) bool {
+	epochs := a.Epoch == b.Epoch && a.CopiesEpoch == b.CopiesEpoch
+	streams := maps.Equal(a.Unconfirmed, b.Unconfirmed) && maps.Equal(a.Backlogs, b.Backlogs)
+	progress := a.SyncBytes == b.SyncBytes && a.Operations == b.Operations
+	return epochs && streams && progress && bytes.Equal(a.NonEmpty, b.NonEmpty)
+}
+
+func sameHealth(a, b *Report) bool {
+	disk := a.Disk == b.Disk && a.SlowDisk == b.SlowDisk && a.Journal == b.Journal
+	network := a.Bus == b.Bus && maps.Equal(a.Links, b.Links)
+	return disk && network && a.ClockOffset == b.ClockOffset
+}
+
+func sameLifecycle(a, b *Report) bool {
+	start := a.PID == b.PID && a.Warming == b.Warming
+	shutdown := a.Leaving == b.Leaving && a.Demoted == b.Demoted && a.MayExit == b.MayExit
+	return start && shutdown
+}
+
+func sameEndpoints(a, b *Report) bool {
+	ports := a.ShardPort == b.ShardPort && a.TLSPorts == b.TLSPorts && a.Sentinel == b.Sentinel
+	return ports && a.Hostname == b.Hostname
+}
+
+func sameSettings(a, b *Report) bool {
+	replicas := (a.Replicas == nil) == (b.Replicas == nil) && (a.Replicas == nil || *a.Replicas == *b.Replicas)
+	flags := maps.Equal(a.Settings, b.Settings) && maps.Equal(a.NodeFlags, b.NodeFlags) && a.NoAppendOnly == b.NoAppendOnly
+	return replicas && flags && a.MemoryLimit == b.MemoryLimit
+}
+
+func sameAccess(a, b *Report) bool {
+	exposure := a.Open == b.Open && a.OpenBus == b.OpenBus
+	password := a.PasswordTag == b.PasswordTag && a.IgnoresPassword == b.IgnoresPassword
+	return exposure && password && a.UserEditsPending == b.UserEditsPending
 }
 
 // NodeState is a node's health as the leader sees it.

@@ -106,7 +106,7 @@ func parseProfile(c *command.Ctx, opt *stats.ProfileOptions) string {
 	return refusal
 }
 
-// parseMetrics reads METRICS count name.... Like Redis, it ignores an unknown name beside a known one.
+// parseMetrics reads METRICS count name.... Like Redis, it ignores an unknown name if another is known.
 func parseMetrics(args [][]byte, opt *stats.ProfileOptions) (rest [][]byte, refusal string) {
 	if len(args) < 2 || !is(args[0], "metrics") {
 		return nil, "ERR METRICS parameter is required"

@@ -37,8 +37,9 @@ func lrem(c *command.Ctx) {
 	if most <= 0 { // 0, or MinInt64, whose negation overflows
 		most = math.MaxInt
 	}
+	needsSlices := l.Len() >= longScan && maySendSkipHints(c) && !endsEarly(&l, back, most, c.Args[3])
 	switch {
-	case l.Len() < longScan || c.Applying() || c.SkipHints == nil || !c.SkipHints() || countMatches(&l, back, 0, command.OffloadThreshold, most, c.Args[3]) == most:
+	case !needsSlices:
 		skip, _ := store.ParseInt(hint)
 		if removed = l.RemoveAfter(int(skip), int(count), c.Args[3]); removed > 0 {
 			command.MarkChanged(c)
@@ -62,6 +63,16 @@ func tidyList(c *command.Ctx, r store.Ref, l *store.List) {
 	} else {
 		l.Shrink()
 	}
+}
+
+// maySendSkipHints reports whether this node is the primary, and its replicas understand the effect of a slice.
+func maySendSkipHints(c *command.Ctx) bool {
+	return !c.Applying() && c.SkipHints != nil && c.SkipHints()
+}
+
+// endsEarly reports whether an LREM finds all the matches that it may remove near the end at which it starts.
+func endsEarly(l *store.List, back bool, most int, element []byte) bool {
+	return countMatches(l, back, 0, command.OffloadThreshold, most, element) == most
 }
 
 // countMatches counts up to most occurrences of elem among n elements, which begin skip elements from an end.

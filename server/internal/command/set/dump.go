@@ -103,8 +103,12 @@ func (s *restored) Create(c *command.Ctx, r store.Ref, it store.Item, at int64, 
 	if s.ints != nil {
 		n = s.ints.Len()
 	}
+	maxCompact := t.SetIntset
+	if s.code == rdb.TypeSetListpack {
+		maxCompact = t.SetEntries
+	}
 	switch {
-	case large || s.code != rdb.TypeSetListpack && n > t.SetIntset || s.code == rdb.TypeSetListpack && n > t.SetEntries:
+	case large || n > maxCompact:
 		form = store.EncHashtable
 	case s.ints != nil:
 		return c.KS.SetPacked(r, it, store.TypeSet, store.EncIntset, s.ints, at, c.Now)

@@ -228,7 +228,7 @@ const (
 	ErrNoMemoryYet       = ErrNoMemoryOnPrimary + " at the moment"
 )
 
-// ErrNoMemoryForReply answers a read whose reply does not fit beside this node's keys.
+// ErrNoMemoryForReply answers a read whose reply does not fit in addition to this node's keys.
 const ErrNoMemoryForReply = command.ErrNoMemoryForReply
 
 // SeesKeys reports whether a command's reply may depend on the keyspace. Only such replies wait for replicas, so that a

@@ -55,8 +55,8 @@ func fillAroundHoles(t *testing.T, nd *nodetest.Node, c *nodetest.Client, bytes 
 	runtime.GC() // the node measures the heap of the last collection
 }
 
-// TestRoomForHeap fills most of maxmemory, in a container that has no room for the holes of deleted collections.
-func TestRoomForHeap(t *testing.T) {
+// TestEvictionForHeap fills most of maxmemory, in a container that has no memory for the holes of deleted collections.
+func TestEvictionForHeap(t *testing.T) {
 	testenv.CheckOnly(t, "it writes 700,000 keys")
 	// The keys and their waste take about 64 MB. In this container, a cache may have 57 MB, and other keys 72 MB.
 	const memory, limit = 120 * mb, 52 * mb

@@ -137,7 +137,7 @@ func TestSharedRepliesNeedNoMemory(t *testing.T) {
 	exchange(t, c, strings.Repeat(step, depth), strings.Repeat(bulkOf(value)+strings.Repeat("+OK\r\n", writes), depth))
 }
 
-// TestClientsThatSendAllFirstTakeTurns has pipelines that each fit, but not all together. Each also fits beside
+// TestClientsThatSendAllFirstTakeTurns has pipelines that each fit, but not all together. Each also fits on top of
 // what the others may take while it is slow, two thirds of the hard mark.
 func TestClientsThatSendAllFirstTakeTurns(t *testing.T) {
 	nodetest.SkipHeavy(t)

@@ -22,7 +22,7 @@ func TestVirtualJournalSizeUnderOverwrites(t *testing.T) {
 	checkOnly(t)
 	boottest.Run(t, 1, boottest.Settings{"auto-aof-rewrite-min-size": "1mb"}, func(c *boottest.Cluster) {
 		n, lines := c.Nodes[0], bulkWrites("key")
-		n.Disk.SetSyncTime(10 * time.Millisecond) // so that samples see the old segments beside a whole snapshot
+		n.Disk.SetSyncTime(10 * time.Millisecond) // so that samples see the old segments together with a whole snapshot
 		data, peak := int64(len(strings.Join(lines, ""))), int64(0)
 		for i := range 5 * len(lines) {
 			n.Want("+OK|", lines[i%len(lines)])

@@ -44,7 +44,7 @@ func TestNodeThatIsStillStartingIsANeighbor(t *testing.T) {
 	}
 	addProcess(root, "9", "cached", "net:[1]")
 	if isAloneOnLoopback(root, bus, bus) {
-		t.Error("alone beside a node that has no ports yet")
+		t.Error("alone despite a node that has no ports yet")
 	}
 }
 

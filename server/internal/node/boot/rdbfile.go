@@ -44,7 +44,7 @@ func finishRDB(aborted context.Context, s *node.Server, c *config.Config) {
 }
 
 // assumeSaveRules applies Redis's default rules to a config file of Redis that has none. A node that has run without
-// them stays so, because its disk may have no room for a journal.
+// them stays so, because its disk may have no space for a journal.
 func assumeSaveRules(cfg *config.Config) {
 	if !cfg.OmitsSave {
 		return
@@ -76,7 +76,7 @@ func rememberSaveRules(log *slog.Logger, cfg *config.Config) error {
 var errSaveRules = errors.New(`save rules keep the journal on: to delete it, run CONFIG SET save "" appendonly no`)
 
 // withSaveRules makes a CONFIG SET of save rules turn appendonly on, as in a config file, and prepares an appendonly no
-// beside earlier rules. now has the settings that pairs would result in.
+// that leaves earlier rules in place. now has the settings that pairs would result in.
 func (c clusterConfig) withSaveRules(pairs [][2]string, now *config.Config) ([][2]string, error) {
 	sets := func(name string) func([2]string) bool {
 		return func(p [2]string) bool { return strings.EqualFold(p[0], name) }

@@ -129,7 +129,7 @@ func (s *stripe) reader(name []byte) *reader {
 	return r
 }
 
-// evictMarks makes room for a new mark of size bytes. It invalidates up to two keys of s, or twice that size, so the
+// evictMarks frees memory for a new mark of size bytes. It invalidates up to two keys of s, or twice that size, so the
 // table shrinks to a lowered limit.
 func (t *Tracker) evictMarks(s *stripe, size int) {
 	limit, left := int64(t.limit()), 2

@@ -7,7 +7,7 @@ import (
 )
 
 // record updates the takeover's record of Redis's files, each second and around each save. So a file that has appeared
-// beside the running node does not displace the journal's later writes. The caller must hold s.saving.
+// while the node runs does not displace the journal's later writes. The caller must hold s.saving.
 func (s *Saver) record(c *Config) error {
 	if c.Watched == (takeover.Names{}) { // the node has no data directory
 		return nil

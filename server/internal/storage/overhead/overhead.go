@@ -127,7 +127,7 @@ const (
 
 func (m *Meter) share() int64 { return max(m.limit.Load()/shareDivisor, minShare) }
 
-// Budget returns the bytes that the account may have now. The budget shrinks while keys are not evicted to make room,
+// Budget returns the bytes that the account may have now. The budget shrinks while keys are not evicted to free memory,
 // as under noeviction.
 func (a *Account) Budget() int64 {
 	m := a.meter

@@ -24,14 +24,14 @@ func TestTotalIncludesGarbage(t *testing.T) {
 
 func TestBudget(t *testing.T) {
 	for name, test := range map[string]struct{ limit, keys, scripts, want int64 }{
-		"an empty node":         {320 * mb, 0, 0, 80 * mb},
-		"a full node":           {320 * mb, 320 * mb, 0, 20 * mb},
-		"after evictions":       {320 * mb, 300 * mb, 0, 40 * mb},
-		"beside other overhead": {320 * mb, 300 * mb, 10 * mb, 30 * mb},
-		"far above the limit":   {320 * mb, 500 * mb, 0, 10 * mb},
-		"a tiny limit":          {1, 0, 0, mb},
-		"the highest limit":     {math.MaxInt64, 0, 0, maxLimit / 4},
-		"an unknown limit":      {0, 0, 0, defaultLimit / 4},
+		"an empty node":       {320 * mb, 0, 0, 80 * mb},
+		"a full node":         {320 * mb, 320 * mb, 0, 20 * mb},
+		"after evictions":     {320 * mb, 300 * mb, 0, 40 * mb},
+		"with other overhead": {320 * mb, 300 * mb, 10 * mb, 30 * mb},
+		"far above the limit": {320 * mb, 500 * mb, 0, 10 * mb},
+		"a tiny limit":        {1, 0, 0, mb},
+		"the highest limit":   {math.MaxInt64, 0, 0, maxLimit / 4},
+		"an unknown limit":    {0, 0, 0, defaultLimit / 4},
 	} {
 		m := New(fixedKeys(test.keys))
 		m.SetLimits(test.limit, 0)

@@ -34,7 +34,7 @@ func zipfTrace(rng *rand.Rand, exponent float64) []int {
 	return trace
 }
 
-// sessionTrace has keys that are used for a while and then never again, beside a few permanent ones.
+// sessionTrace has keys that are used for a while and then never again, and a few permanent ones.
 func sessionTrace(rng *rand.Rand) []int {
 	trace := zipfTrace(rng, 1.2)
 	for i := range trace {

@@ -3,8 +3,8 @@ package store
 import "unsafe"
 
 // What each kind of Object counts toward maxmemory before it has any member, in bytes. The garbage that the
-// collector allows beside it is left to sizing.Keys.Waste. Counting it here would nearly double a small stream, and so
-// fill a half-empty cluster of an earlier release by upgrading it.
+// collector allows in addition is left to sizing.Keys.Waste. Counting it here would nearly double a small stream, and
+// so fill a half-empty cluster of an earlier release by upgrading it.
 //
 // A quicklist counts nothing, because a list becomes one only at several kilobytes.
 const (

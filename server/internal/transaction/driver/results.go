@@ -162,7 +162,7 @@ func (s *txnStore) replyCopies() int {
 }
 
 // holdResult counts a result of the running step. It returns false instead if the step only reads, and its result does
-// not fit beside those of other transactions.
+// not fit in addition to those of other transactions.
 func (s *txnStore) holdResult(slot uint16, bytes int, readOnly bool) (ok bool) {
 	sm, r := s.driver.txn, &s.results
 	others := r.ofOthers(sm.Running(), sm.HoldsLock)

@@ -14,12 +14,12 @@ const (
 
 var noMemory = []byte(command.NoMemoryReply)
 
-// largestReply returns the size in bytes up to which a reply fits beside that many other bytes.
-func (w *work) largestReply(beside int) int {
-	if beside <= shortReply || w.planner.LargestReply == nil {
+// largestReply returns the size in bytes up to which a reply fits in addition to that many other bytes.
+func (w *work) largestReply(otherBytes int) int {
+	if otherBytes <= shortReply || w.planner.LargestReply == nil {
 		return math.MaxInt
 	}
-	return w.planner.LargestReply(beside)
+	return w.planner.LargestReply(otherBytes)
 }
 
 // fitReplies replaces the replies of the reads that the reply to EXEC cannot take with errors, and returns the size of

@@ -25,7 +25,7 @@ type Planner struct {
 
 	Stats *stats.CommandStats // counts the commands that run as several other commands; may be nil
 
-	LargestReply func(beside int) int // see command.Ctx.LargestReply; nil for no limit
+	LargestReply func(otherBytes int) int // see command.Ctx.LargestReply; nil for no limit
 
 	// Go starts a slow computation, and Resume reports its end to the driver. If Go is nil, computations run inline.
 	Go     func(func())

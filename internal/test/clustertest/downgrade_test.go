@@ -123,6 +123,19 @@ func downgradeAfterTrial(release string) func(*testing.T, string) {
 	}
 }
 
+// downgradeWithSaveRules returns to a release that ignores save rules, although only those have asked for the journal.
+func downgradeWithSaveRules(t *testing.T, former string) {
+	n, fill := NewNode(t, "--save", "3600 1", "--appendonly", "no"), filler{upgradeKeys}
+	c := &Cluster{t: t, Nodes: []*Node{n}}
+	n.Start()
+	c.WaitHealthy()
+	fill.fill(t, n)
+	for _, program := range []string{former, former, ""} { // the second start reads what the first has left
+		c.restartInTurn(program)
+		fill.check(t, n)
+	}
+}
+
 // releaseHeldLevel holds the level with CONFIG SET while old nodes remain, and releases it after the upgrade.
 func releaseHeldLevel(t *testing.T, former string) {
 	c := startRelease(t, former).c

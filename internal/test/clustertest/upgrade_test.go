@@ -49,6 +49,7 @@ func TestUpgrade(t *testing.T) {
 		{release030, "journal", loadJournalOf},
 		{release030, "types", valueTypesExclude},
 		{release030, "downgrade", downgradeAfterTrial("0.3.0")},
+		{release030, "save rules", downgradeWithSaveRules},
 		{release040, "downgrade", downgradeAfterTrial("0.4.0")},
 		{release040, "release", releaseHeldLevel},
 		{release040, "load", upgradeWithPipelinesFrom},

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/ringcache/ringcache/internal/feature"
@@ -13,6 +14,44 @@ import (
 //
 // Setting.Own is "yes" once the flags have had their effect, so that CONFIG SET outlasts them. It is never "no": a
 // leader below feature.PartialFailures would take that for a changed flag, and turn appendonly off.
+
+// appendOnlyOwnSetting holds the Own of appendonly while that is on. Version 0.3.0 ignores save rules, and takes an
+// omitted flag for no. After a downgrade, it would see that the flags differ from Own, and delete the journals. Without
+// an Own, it takes the setting for the result of CONFIG SET, and keeps it.
+//
+// This setting has an Own and no flag, so an older leader clears it, and it cannot be outdated after another upgrade.
+const appendOnlyOwnSetting = "appendonly-own"
+
+// appendOnlyIn returns the setting appendonly, with its Own.
+func appendOnlyIn(m *ring.Map) (set ring.Setting, found bool) {
+	set, found = m.Setting(AppendOnlySetting)
+	moved, _ := m.Setting(appendOnlyOwnSetting)
+	set.Own = cmp.Or(set.Own, moved.Own)
+	return set, found
+}
+
+// reconcileAppendOnly returns the settings that must be stored for appendonly.
+func (s *State) reconcileAppendOnly() []ring.Setting {
+	set, change := s.nextAppendOnly()
+	if !change {
+		set, _ = appendOnlyIn(s.Map)
+	}
+	if set.Name == "" {
+		return nil
+	}
+	moved := ring.Setting{Name: appendOnlyOwnSetting}
+	if set.Value != "" {
+		moved.Own, set.Own = set.Own, ""
+	}
+	var changed []ring.Setting
+	if was, _ := s.Map.Setting(AppendOnlySetting); was != set {
+		changed = append(changed, set)
+	}
+	if was, _ := s.Map.Setting(appendOnlyOwnSetting); was.Own != moved.Own {
+		changed = append(changed, moved)
+	}
+	return changed
+}
 
 // appendOnlyVotes counts the members by their --appendonly.
 type appendOnlyVotes struct{ yes, no, abstain, unheard int }
@@ -40,7 +79,7 @@ func (v appendOnlyVotes) needsUpgrade(level int) bool {
 
 // nextAppendOnly is nextSetting for appendonly.
 func (s *State) nextAppendOnly() (next ring.Setting, change bool) {
-	was, found := s.Map.Setting(AppendOnlySetting)
+	was, found := appendOnlyIn(s.Map)
 	v, off := s.appendOnlyVotes(), ring.Setting{Name: AppendOnlySetting}
 	switch {
 	case found && (v.unheard > 0 || s.anyRestoring()):
@@ -57,7 +96,7 @@ func (s *State) nextAppendOnly() (next ring.Setting, change bool) {
 
 // PendingPersistence returns View.PersistencePending and View.PersistenceRollout.
 func PendingPersistence(s *State) (why string, rollout bool) {
-	set, _ := s.Map.Setting(AppendOnlySetting)
+	set, _ := appendOnlyIn(s.Map)
 	requests := func(n ring.Node) bool {
 		r := s.Nodes[n.ID].Report
 		return r != nil && r.Settings[AppendOnlySetting] != "" && !r.Journal.WasOn && s.StateOf(&n) != StateDown

@@ -2,6 +2,7 @@ package controller
 
 import (
 	"cmp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -68,15 +69,50 @@ func TestAppendOnlyFlags(t *testing.T) {
 		s := stateWithFlags(tc.members, cmp.Or(tc.level, feature.Current))
 		value, own, _ := strings.Cut(tc.was, "/")
 		s.Map.Settings = []ring.Setting{{Name: AppendOnlySetting, Value: value, Own: own}}
-		for _, c := range s.reconcileSettings() {
-			s.Map.Settings[0] = c.(ring.SetSetting).Setting
-		}
-		if got := s.Map.Settings[0]; got.Value+"/"+got.Own != tc.want || len(s.reconcileSettings()) > 0 {
+		applySettings(s)
+		if got, _ := appendOnlyIn(s.Map); got.Value+"/"+got.Own != tc.want || len(s.reconcileSettings()) > 0 {
 			t.Errorf("%+v: the setting is %+v", tc, got)
 		}
 		why, rollout := PendingPersistence(s)
 		if !strings.Contains(why, tc.pending) || (why == "") != (tc.pending == "") || rollout != tc.rollout {
 			t.Errorf("%+v: pending %q, rollout %v", tc, why, rollout)
+		}
+	}
+}
+
+// applySettings stores what reconcileSettings asks for.
+func applySettings(s *State) {
+	for _, c := range s.reconcileSettings() {
+		set := c.(ring.SetSetting).Setting
+		others := slices.DeleteFunc(s.Map.Settings, func(o ring.Setting) bool { return o.Name == set.Name })
+		s.Map.Settings = append(others, set)
+		slices.SortFunc(s.Map.Settings, func(a, b ring.Setting) int { return strings.Compare(a.Name, b.Name) })
+	}
+}
+
+// A leader of 0.3.0 turns appendonly off if its stored Own differs from the flags, among which save rules do not count.
+func TestAppendOnlyIsStoredWithoutOwn(t *testing.T) {
+	t.Parallel()
+	stored := func(s *State) string {
+		applySettings(s)
+		set, _ := s.Map.Setting(AppendOnlySetting)
+		return set.Value + "/" + set.Own
+	}
+	for _, then := range []struct{ members, configSet, want string }{
+		{"yyy", "yes", "yes/"},
+		{"WWW", "", "/yes"},
+		{"nnn", "yes", "/"},
+	} {
+		first := stateWithFlags("yy?", feature.Current)
+		first.Map.Settings = []ring.Setting{{Name: AppendOnlySetting, Value: "yes", Own: "yes"}}
+		if got := stored(first); got != "yes/" {
+			t.Fatalf("the map of an older leader became %q", got)
+		}
+		s := stateWithFlags(then.members, feature.Current)
+		s.Map.Settings = first.Map.Settings
+		s.Map.Settings[0].Value = then.configSet
+		if got := stored(s); got != then.want || len(s.reconcileSettings()) > 0 {
+			t.Errorf("%+v: the map has %+v", then, s.Map.Settings)
 		}
 	}
 }

@@ -154,7 +154,7 @@ func (s *State) reconcileSettings() []ring.Change {
 		}
 	}
 	slices.Sort(names)
-	var changed []ring.Setting
+	changed := s.reconcileAppendOnly()
 	for _, name := range slices.Compact(names) {
 		if next, change := s.nextSetting(name, heard, unheard); change {
 			changed = append(changed, next)
@@ -182,8 +182,8 @@ func (s *State) beginHold(heard []*Report) []ring.Change {
 
 // nextSetting reports whether the flags change a stored setting, and to what.
 func (s *State) nextSetting(name string, heard []*Report, unheard int) (next ring.Setting, change bool) {
-	if name == AppendOnlySetting {
-		return s.nextAppendOnly()
+	if name == AppendOnlySetting || name == appendOnlyOwnSetting {
+		return next, false // see reconcileAppendOnly
 	}
 	was, found := s.Map.Setting(name)
 	flag := heard[0].Settings[name]

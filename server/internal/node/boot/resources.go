@@ -27,11 +27,10 @@ func recordResources(w runningNode) (stop func()) {
 	})
 	doctor.Register(w.topics, doctor.Source{
 		Node: w.server.Node(), Root: root, OpenFiles: w.server.OpenFiles(), Capacity: capacity,
-		GracePeriod:    w.settings.Load().GracePeriod.Std(),
-		JournalByRules: w.settings.Load().Save != "" && !w.settings.Load().ChoseAOF,
-		WantedClients:  func() int { return w.settings.Load().MaxClients },
-		Choices:        func() doctor.Choices { return doctorChoices(w.settings.Load()) },
-		JournalsAside:  journal.Dir(journalPath(w.settings.Load().DataDir())).ListAside, RedisFiles: w.redisFiles, RDBPath: w.rdbPath,
+		GracePeriod:   w.settings.Load().GracePeriod.Std(),
+		WantedClients: func() int { return w.settings.Load().MaxClients },
+		Choices:       func() doctor.Choices { return doctorChoices(w.settings.Load()) },
+		JournalsAside: journal.Dir(journalPath(w.settings.Load().DataDir())).ListAside, RedisFiles: w.redisFiles, RDBPath: w.rdbPath,
 	})
 	return recorder.Stop
 }

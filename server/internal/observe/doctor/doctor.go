@@ -65,8 +65,6 @@ type Node struct {
 	Choices *Choices // nil from nodes up to 0.4.0
 
 	JournalCompressed bool
-	// JournalByRules means that only save rules ask for the journal, and not appendonly yes.
-	JournalByRules bool
 
 	GracePeriod time.Duration // the setting shutdown-grace-period; 0 = unknown
 

@@ -176,13 +176,13 @@ func TestExamine(t *testing.T) {
 				n[0].State, n[0].Level, n[1].Level, n[2].Level = client.StateDown, 16, 17, 17
 			}, []string{"problem versions [a] This dead member holds the protocol level at 16"},
 		},
-		"a held level":             {func(f *Facts) { f.Status.PreserveDowngrade, f.Nodes[0].JournalByRules = "0.4.0", true }, []string{"note versions [] The protocol level is held"}},
+		"a held level":             {func(f *Facts) { f.Status.PreserveDowngrade = "0.4.0" }, []string{"note versions [] The protocol level is held"}},
 		"a compressed journal":     {func(f *Facts) { f.Nodes[0].JournalCompressed = true }, nil},
 		"a level that is not held": {func(f *Facts) { f.Status.PreserveDowngrade, f.Status.DowngradeObstacle = "0.4.0", "x" }, []string{"problem versions [] preserve-downgrade has no effect"}},
 		"journals that a downgrade would lose": {
 			func(f *Facts) {
-				f.Status.PreserveDowngrade, f.Nodes[0].JournalCompressed, f.Nodes[1].JournalByRules = "0.3.0", true, true
-			}, []string{"note versions", "problem versions [a] The journal is compressed", "problem versions [b] Only save rules"},
+				f.Status.PreserveDowngrade, f.Nodes[0].JournalCompressed = "0.3.0", true
+			}, []string{"note versions", "problem versions [a] The journal is compressed"},
 		},
 		"problems of the status": {
 			func(f *Facts) {

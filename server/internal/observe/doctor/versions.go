@@ -71,12 +71,8 @@ func downgrade(f *Facts) []Finding {
 		Result: Note, Text: fmt.Sprintf("The protocol level is held for a downgrade to %s, so newer features are off.", release),
 		Action: "Once the upgrade has proved itself, " + turnOff,
 	}
-	return slices.Concat([]Finding{held},
-		f.checkNodes(Problem, "Enlarge the disk. The node then compacts its journal into plain blocks.", func(n *Node) string {
-			return textIf(n.JournalCompressed && level < feature.JournalCompression, "The journal is compressed, so %s cannot read it.", release)
-		}),
-		f.checkNodes(Problem, "Set `appendonly yes` in the node's flags or config file before a downgrade.", func(n *Node) string {
-			return textIf(n.JournalByRules && release == "0.3.0", "Only save rules keep the journal on. 0.3.0 ignores them, and would delete it.")
-		}),
-	)
+	compressed := f.checkNodes(Problem, "Enlarge the disk. The node then compacts its journal into plain blocks.", func(n *Node) string {
+		return textIf(n.JournalCompressed && level < feature.JournalCompression, "The journal is compressed, so %s cannot read it.", release)
+	})
+	return append([]Finding{held}, compressed...)
 }

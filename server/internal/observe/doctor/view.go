@@ -38,8 +38,6 @@ type Source struct {
 	JournalsAside func() (paths []string, bytes int64)
 	RedisFiles    []string // see [Node]; those that are gone are left out
 	RDBPath       string   // the one of RedisFiles, if any, that a save replaces
-
-	JournalByRules bool // see [Node]
 }
 
 // Register installs the "doctor" view and its RPC handler.
@@ -56,7 +54,7 @@ func Register(reg *rpc.Registry, self Source) {
 			Capacity: self.Capacity(), Version: st.Version, OpenFiles: self.OpenFiles, WantedClients: self.WantedClients(), TLS: st.TLS,
 			Overcommit: strings.TrimSpace(string(mode)), MemoryUsed: st.MemoryUsed, MemorySaved: st.Memory.Saved, Policy: st.EvictionPolicy, Rejected: st.RejectedConnections,
 			JournalDamage: st.Persistence.Loading.Damage, JournalsAside: aside[max(0, len(aside)-maxAside):], AsideBytes: asideBytes, RDB: rdb,
-			Choices: new(self.Choices()), GracePeriod: self.GracePeriod, JournalCompressed: st.Persistence.Compressed, JournalByRules: self.JournalByRules && st.Persistence.Enabled,
+			Choices: new(self.Choices()), GracePeriod: self.GracePeriod, JournalCompressed: st.Persistence.Compressed,
 			RedisFiles: slices.DeleteFunc(slices.Clone(self.RedisFiles), func(path string) bool {
 				_, err := fs.Stat(self.Root, strings.TrimPrefix(path, "/"))
 				return err != nil || path == self.RDBPath && rdb.Saves > 0

@@ -84,3 +84,47 @@ func TestImportLeaseSuspendsOnlyEviction(t *testing.T) {
 	expectReplies(t, rdb, fmt.Sprintf("CLIENT IMPORT-LEASE b %d 0 0 => 0", second))
 	awaitCondition(t, "eviction", func() bool { return rdb.Do(ctx, "SET", "more", value).Err() == nil })
 }
+
+func TestImportLeaseProtectsOnlyItsScope(t *testing.T) {
+	testenv.SkipUnderRace(t, "the tests that close and shut down nodes under load run the same goroutines")
+	testenv.CheckOnly(t, "it fills three nodes")
+	ctx, c := t.Context(), servertest.StartCluster(t, 3, func(cfg *server.Config) {
+		cfg.MaxMemory, cfg.Settings = 8<<20, map[string]string{"maxmemory-policy": "allkeys-lru"}
+	})
+	rdb, value := connect(t, c.Nodes[0], ""), strings.Repeat("x", 64<<10)
+	awaitCondition(t, "a lease", func() bool {
+		return rdb.Do(ctx, "CLIENT", "IMPORT-LEASE", "a", 0, 600_000, 0, "DB", 0, "MATCH", "in:*", "EXCLUDE", "in:tmp:*").Err() == nil
+	})
+	if err := rdb.Do(ctx, "CLIENT", "IMPORT-LEASE", "b", 0, 600_000, 0, "MATCH").Err(); !redis.HasErrorPrefix(err, "a filter consists") {
+		t.Errorf("an incomplete filter: %v", err)
+	}
+	var protected []string
+	write := func(prefix string, n int) (keys []string, err error) {
+		for i := 0; i < n && err == nil; i++ {
+			if err = rdb.Set(ctx, fmt.Sprint(prefix, i), value, 0).Err(); err == nil {
+				keys = append(keys, fmt.Sprint(prefix, i))
+			}
+		}
+		return keys, err
+	}
+	for _, w := range []struct {
+		prefix    string
+		n         int
+		protected bool
+	}{{"in:", 30, true}, {"ringcache:import:", 10, true}, {"cache:", 300, false}, {"in:tmp:", 300, false}} {
+		keys, err := write(w.prefix, w.n)
+		if err != nil {
+			t.Fatalf("after %d keys %s*: %v", len(keys), w.prefix, err)
+		}
+		if w.protected {
+			protected = append(protected, keys...)
+		}
+	}
+	keys, err := write("in:more:", 1000)
+	if protected = append(protected, keys...); !redis.HasErrorPrefix(err, "OOM") {
+		t.Errorf("after %d more imported keys: %v, want OOM", len(keys), err)
+	}
+	if left := rdb.Exists(ctx, protected...).Val(); left != int64(len(protected)) {
+		t.Errorf("%d of %d protected keys are left", left, len(protected))
+	}
+}

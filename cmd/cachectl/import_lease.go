@@ -23,8 +23,10 @@ func (c *importChecks) checkLease() error {
 	c.evicts = !c.fillsCache && slices.ContainsFunc(nodes, func(n transfer.NodeMemory) bool {
 		return n.MaxMemory > 0 && cmp.Or(n.Policy, c.settings.Policy) != "noeviction"
 	})
-	if c.evicts && c.keepsKeys && c.flags.Follow {
-		c.warn("the target evicts no keys until the cut-over, so a node that fills up refuses the writes of all clients")
+	protectsOthers := c.keepsKeys && c.flags.Merge && len(c.filter.Match)+len(c.filter.Exclude) == 0
+	if c.evicts && c.flags.Follow && protectsOthers {
+		c.warn("the target evicts no keys of the imported databases until the cut-over, so a node that fills up refuses the writes " +
+			"of all clients; keys outside --match, or within --exclude, stay evictable")
 	}
 	if !c.needsLease() || c.flags.skips(skipRights) {
 		return nil
@@ -54,7 +56,7 @@ func (j *importJob) protectKeys(ctx context.Context) (err error) {
 	}
 	ctx = context.WithoutCancel(ctx) // an abandoned request could take effect after the one that reverts it
 	if err = j.leaseDenial; err == nil {
-		if j.lease, err = j.target.Lease(ctx, watermark, j.abort); !errors.Is(err, transfer.ErrNoLeases) {
+		if j.lease, err = j.target.Lease(ctx, j.filter, watermark, j.abort); !errors.Is(err, transfer.ErrNoLeases) {
 			return err
 		}
 	}

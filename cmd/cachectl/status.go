@@ -132,7 +132,7 @@ func statusNotes(s *client.Status) (notes []string) {
 			"Once the upgrade has proved itself, send `CONFIG SET preserve-downgrade no` to any node.")
 	}
 	if s.ImportLeases > 0 {
-		notes = append(notes, "An import or restore holds a lease: until it ends, a full node refuses writes instead of evicting keys.")
+		notes = append(notes, "An import or restore holds a lease: until it ends, the keys that it selects are not evicted, and a node that is full of them refuses writes.")
 	}
 	if s.ImportMode && !s.HasProblem(client.ProblemImportMode) {
 		notes = append(notes, "Import mode is on: no key expires or is evicted. Unless an import is running, send `CONFIG SET import-mode no` to any node.")

@@ -9,8 +9,9 @@ import (
 	"strings"
 )
 
-// With these limits, a full table fits into one setting of the cluster map.
+// With these limits, a full table fits into one setting of the cluster map, if it leaves out scopes.
 const (
+	maxBytes     = 1 << 10 // of an encoded table
 	MaxIDBytes   = 16
 	maxLeases    = 16
 	maxMillis    = 600_000
@@ -19,6 +20,9 @@ const (
 
 // KeepAll is the watermark that keeps all overdue keys.
 const KeepAll = 1
+
+// KeyPrefix begins the names of an import's own keys, such as checkpoints. Every lease protects them.
+const KeyPrefix = "ringcache:import:"
 
 // Lease is one import's lease, or a request for it.
 type Lease struct {
@@ -29,6 +33,9 @@ type Lease struct {
 	Millis int64 `json:"ms"` // how long it lasts without a renewal; a request with 0 releases it
 	// Watermark is the earliest expiry, in unix ms, of the overdue keys that the import needs; 0 if it needs none.
 	Watermark int64 `json:"watermark"`
+	// Scope is the encoded keyfilter.Filter of the keys that must not be evicted; "" means all. Only the acquisition
+	// sets it. Losing it is safe, and happens if the table has no space for it, or a leader of 0.4.0 changes the table.
+	Scope string `json:"scope,omitempty"`
 }
 
 // Validate checks the limits of a request.
@@ -41,6 +48,8 @@ func (l Lease) Validate() error {
 		return fmt.Errorf("the duration must be from 0 to %d ms", maxMillis)
 	case l.Token < 0 || l.Watermark < 0 || l.Watermark > maxWatermark:
 		return errors.New("the token or the watermark is out of range")
+	case len(l.Scope) > maxBytes || strings.Contains(l.Scope, "\n"):
+		return fmt.Errorf("the filter must be one line of at most %d bytes", maxBytes)
 	}
 	return nil
 }
@@ -48,24 +57,36 @@ func (l Lease) Validate() error {
 // Table holds the current leases.
 type Table []Lease
 
-const lineFormat = "%s %d %d %d\n"
+// A lease takes one line. Its scope follows on a line of its own, which version 0.4.0 skips as malformed.
+const lineFormat, scopePrefix = "%s %d %d %d\n", "+ "
 
 // Parse decodes the result of [Table.String]. It skips malformed lines.
 func Parse(text string) (t Table) {
 	for line := range strings.Lines(text) {
 		var l Lease
-		if _, err := fmt.Sscanf(line, lineFormat, &l.ID, &l.Token, &l.Millis, &l.Watermark); err == nil && l.Validate() == nil {
+		if scope, ok := strings.CutPrefix(line, scopePrefix); ok && len(t) > 0 {
+			t[len(t)-1].Scope = strings.TrimSuffix(scope, "\n")
+		} else if _, err := fmt.Sscanf(line, lineFormat, &l.ID, &l.Token, &l.Millis, &l.Watermark); err == nil && l.Validate() == nil {
 			t = append(t, l)
 		}
 	}
 	return t
 }
 
-// String encodes the table. An empty table is "".
+// String encodes the table, without scopes if those do not fit. An empty table is "".
 func (t Table) String() string {
+	if text := t.encode(true); len(text) <= maxBytes {
+		return text
+	}
+	return t.encode(false)
+}
+
+func (t Table) encode(scopes bool) string {
 	var text []byte
 	for _, l := range t {
-		text = fmt.Appendf(text, lineFormat, l.ID, l.Token, l.Millis, l.Watermark)
+		if text = fmt.Appendf(text, lineFormat, l.ID, l.Token, l.Millis, l.Watermark); scopes && l.Scope != "" {
+			text = fmt.Appendln(text, scopePrefix+l.Scope)
+		}
 	}
 	return string(text)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/internal/importlease"
+	"github.com/ringcache/ringcache/internal/keyfilter"
 )
 
 const (
@@ -28,7 +29,10 @@ var (
 	ErrLeaseLost = errors.New("the import has lost its lease on the target, which may have evicted or expired imported keys")
 )
 
-// Lease suspends eviction on the target, until it is released or this process stops renewing it.
+// Filter selects the keys of an import.
+type Filter = keyfilter.Filter
+
+// Lease keeps the target from evicting imported keys, until it is released or this process stops renewing it.
 type Lease struct {
 	target    *Target
 	id        string
@@ -38,14 +42,18 @@ type Lease struct {
 	stopped   chan struct{}
 }
 
-// Lease acquires a lease, and renews it until Release. It calls lost if that fails.
+// Lease acquires a lease for the keys that scope selects, and renews it until Release. It calls lost if that fails. A
+// target that does not accept the scope protects all keys.
 //
 // If watermark is not nil, the target also keeps the overdue keys that expired at or after the Unix milliseconds that
 // it returns, and shows them to the connections that t opens from now on.
-func (t *Target) Lease(ctx context.Context, watermark func() int64, lost func(error)) (*Lease, error) {
+func (t *Target) Lease(ctx context.Context, scope Filter, watermark func() int64, lost func(error)) (*Lease, error) {
 	l := &Lease{target: t, id: rand.Text()[:importlease.MaxIDBytes], watermark: watermark, stopped: make(chan struct{})}
 	var err error
-	switch l.token, err = l.request(ctx, LeaseDuration); {
+	if l.token, err = l.request(ctx, LeaseDuration, scope.Args()...); Refused(err) && !scope.All() {
+		l.token, err = l.request(ctx, LeaseDuration)
+	}
+	switch {
 	case Refused(err):
 		return nil, fmt.Errorf("%w: %w", ErrNoLeases, err)
 	case err != nil:
@@ -87,7 +95,7 @@ func (l *Lease) Release(ctx context.Context) error {
 	return err
 }
 
-func (l *Lease) request(ctx context.Context, duration time.Duration) (token int64, err error) {
+func (l *Lease) request(ctx context.Context, duration time.Duration, options ...string) (token int64, err error) {
 	var watermark int64
 	if l.watermark != nil {
 		watermark = max(l.watermark(), importlease.KeepAll)
@@ -96,6 +104,7 @@ func (l *Lease) request(ctx context.Context, duration time.Duration) (token int6
 	for _, n := range []int64{l.token, duration.Milliseconds(), watermark} {
 		args = append(args, strconv.FormatInt(n, 10))
 	}
+	args = append(args, options...)
 	err = l.target.withConn(ctx, func(ctx context.Context, c *client.Conn) error {
 		ctx, cancel := context.WithTimeout(ctx, leaseAttemptTimeout)
 		defer cancel()

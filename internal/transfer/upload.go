@@ -12,13 +12,14 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/internal/importlease"
 	"github.com/ringcache/ringcache/internal/transfer/split"
 	"github.com/ringcache/ringcache/ring"
 )
 
 const (
 	// StagingPrefix starts the names of the keys in which large values are assembled.
-	StagingPrefix = "ringcache:import:"
+	StagingPrefix = importlease.KeyPrefix
 
 	// stagingTTL is how long a staging key outlives its last piece. It allows for a failover.
 	stagingTTL = 2 * time.Minute

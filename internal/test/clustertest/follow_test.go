@@ -310,6 +310,24 @@ func TestFollow(t *testing.T) {
 	})
 }
 
+// The clients of a full cache go on writing, and their keys displace none of the imported ones, which are older.
+func TestFollowIntoCacheInUse(t *testing.T) {
+	parallel(t)
+	node := NewNode(t, "--maxmemory", "8mb", "--maxmemory-policy", "allkeys-lru")
+	node.Start()
+	(&Cluster{t: t, Nodes: []*Node{node}}).WaitHealthy()
+	source, target := startFollowed(t, testenv.Redis7, "--repl-diskless-sync", "no"), dialFollowed(t, node.Addr())
+	const increment = "for i = 1, 100 do redis.call('incr', 'in:' .. i) end"
+	source.must("EVAL", increment, "0")
+	f := startFollower(t, node, source.url(), "--follow", "--merge", "--match", "in:*", "--verify")
+	f.awaitFollowing()
+	for i := range 300 {
+		target.must("SETRANGE", fmt.Sprint("cache:", i), "100000", "x")
+	}
+	source.must("EVAL", increment, "0")
+	f.cutOver()
+}
+
 // A frozen node holds requests of the snapshot, which must not overwrite the writes after it.
 func TestFollowPastFrozenNode(t *testing.T) {
 	testenv.SoakOnly(t, "it waits for a request's timeout")

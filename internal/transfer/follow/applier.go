@@ -20,7 +20,7 @@ import (
 
 const (
 	// CheckpointPrefix begins the names of the keys that Session.Run adds to the target.
-	CheckpointPrefix = "ringcache:import:"
+	CheckpointPrefix = importlease.KeyPrefix
 
 	// cleanupTimeout bounds the removal of the checkpoint after a failure, when the target may be down.
 	cleanupTimeout = 5 * time.Second

@@ -1,11 +1,13 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
 
 	"github.com/ringcache/ringcache/internal/importlease"
+	"github.com/ringcache/ringcache/internal/keyfilter"
 	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/server/internal/command/admin"
 )
@@ -21,9 +23,10 @@ type importLessor interface {
 }
 
 // LeaseImport implements admin.ImportLeases.
-func (n *node) LeaseImport(id string, token, millis, watermark int64) (int64, error) {
-	req := importlease.Lease{ID: id, Token: token, Millis: millis, Watermark: watermark}
-	if err := req.Validate(); err != nil {
+func (n *node) LeaseImport(id string, token, millis, watermark int64, scope []string) (int64, error) {
+	filter, err := keyfilter.FromArgs(scope)
+	req := importlease.Lease{ID: id, Token: token, Millis: millis, Watermark: watermark, Scope: filter.Encode()}
+	if err := cmp.Or(err, req.Validate()); err != nil {
 		return 0, adminError(err)
 	}
 	lessor, ok := n.opt.Cluster.(importLessor)
@@ -32,7 +35,7 @@ func (n *node) LeaseImport(id string, token, millis, watermark int64) (int64, er
 	}
 	ctx, cancel := context.WithTimeout(n.srv().ctx, importLeaseTimeout)
 	defer cancel()
-	token, err := lessor.LeaseImport(ctx, req)
+	token, err = lessor.LeaseImport(ctx, req)
 	if err != nil {
 		return 0, errors.New("TRYAGAIN " + rpc.Escape(err.Error()))
 	}

@@ -8,20 +8,24 @@ import (
 // ImportLeases is implemented by a [Node] that grants leases to imports.
 type ImportLeases interface {
 	// LeaseImport runs CLIENT IMPORT-LEASE, and waits for other nodes. Its error is a client reply.
-	LeaseImport(id string, token, millis, watermark int64) (granted int64, err error)
+	LeaseImport(id string, token, millis, watermark int64, scope []string) (granted int64, err error)
 }
 
 // importLeaseRow is CLIENT IMPORT-LEASE. It has the ACL categories of CLIENT PAUSE, which also suspends eviction.
 func importLeaseRow(flags command.Flag) *command.Row {
 	const own = command.Slow | command.PauseExempt | command.ClusterWide | command.Extension | command.Management
 	acquires := func(args [][]byte) bool { return string(args[3]) == "0" }
+	option := func(p command.Param, token string) command.Param {
+		return p.WithToken(token).Opt().Repeated().RepeatedToken()
+	}
 	return &command.Row{
-		Name: "import-lease", Arity: 6, Flags: flags | own, Since: "0.4.0", Complexity: "O(N) for N nodes",
+		Name: "import-lease", Arity: -6, Flags: flags | own, Since: "0.4.0", Complexity: "O(N) for N nodes",
 		Needs: command.If(feature.ImportLeases, acquires), Authorization: command.Authorization{NeedsLease: command.EveryCall},
 		Summary: "Acquires, renews or releases a lease that suspends eviction.",
 		Note:    "Used by `cachectl import` and `restore`. See [leases](import.md#leases).",
 		Params: []command.Param{
 			command.StrParam("id"), command.IntParam("token"), command.IntParam("milliseconds"), command.IntParam("watermark"),
+			option(command.IntParam("db"), "DB"), option(command.StrParam("pattern"), "MATCH"), option(command.StrParam("excluded-pattern"), "EXCLUDE"),
 		},
 		Fn: clientImportLease,
 	}
@@ -50,7 +54,11 @@ func clientImportLease(c *command.Ctx) {
 			return
 		}
 	}
-	token, err := leases.LeaseImport(string(c.Args[2]), numbers[0], numbers[1], numbers[2])
+	var scope []string
+	for _, arg := range c.Args[6:] {
+		scope = append(scope, string(arg))
+	}
+	token, err := leases.LeaseImport(string(c.Args[2]), numbers[0], numbers[1], numbers[2], scope)
 	if err != nil {
 		command.ReplyOKOrError(c, err)
 		return

@@ -38,13 +38,13 @@ func TestVirtualImportLeases(t *testing.T) {
 		c.Must(err)
 		defer session.Close()
 		target := openTarget(n, c)
-		lease, err := target.Lease(ctx, session.Watermark, func(err error) { c.T.Error(err) })
+		lease, err := target.Lease(ctx, transfer.Filter{}, session.Watermark, func(err error) { c.T.Error(err) })
 		c.Must(err)
 		snapshot := transfer.Import{Target: target, KeepExpired: true}
 		c.Must(snapshot.Run(ctx, session.Sources()...))
 
 		dialer, lost := &toolDialer{Cluster: c}, make(chan error, 1)
-		paused, err := openTarget(n, dialer).Lease(ctx, nil, func(err error) { lost <- err })
+		paused, err := openTarget(n, dialer).Lease(ctx, transfer.Filter{}, nil, func(err error) { lost <- err })
 		c.Must(err)
 		dialer.silent.Store(true)
 		n.Want("+OK|", "SAVE")

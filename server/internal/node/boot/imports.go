@@ -1,8 +1,12 @@
 package boot
 
 import (
+	"bytes"
 	"cmp"
+	"slices"
 
+	"github.com/ringcache/ringcache/internal/importlease"
+	"github.com/ringcache/ringcache/internal/keyfilter"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
@@ -12,10 +16,27 @@ import (
 func followImports(ctl *control.Plane, keyspace *store.Keyspace) {
 	ctl.Catalog().Subscribe(func(control.Snapshot) {
 		var hold store.ImportHold
-		if leases := control.ImportLeases(ctl.Map()); len(leases) > 0 {
+		leases := control.ImportLeases(ctl.Map())
+		if len(leases) > 0 {
 			hold = cmp.Or(store.ImportHold(leases.Watermark()), store.HoldEviction)
 		}
+		keyspace.SetImportScope(importScope(leases))
 		keyspace.SetImportHold(hold)
 		keyspace.SetImportMode(ctl.ImportMode())
 	})
+}
+
+// importScope returns the keys that the leases protect together.
+func importScope(leases importlease.Table) store.ImportScope {
+	var filters []keyfilter.Filter
+	for _, l := range leases {
+		filters = append(filters, keyfilter.Decode(l.Scope))
+	}
+	if len(filters) == 0 || slices.ContainsFunc(filters, keyfilter.Filter.All) {
+		return nil
+	}
+	return func(db int, key []byte) bool {
+		selects := func(f keyfilter.Filter) bool { return f.Key(db, key) }
+		return slices.ContainsFunc(filters, selects) || bytes.HasPrefix(key, []byte(importlease.KeyPrefix))
+	}
 }

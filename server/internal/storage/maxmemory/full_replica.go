@@ -44,8 +44,8 @@ func (mgr *Manager) isFull() bool {
 	}
 	ks, limit := mgr.opt.Keyspace, mgr.opt.Limit()
 	p, _ := ks.Eviction()
-	noVolatileKeys := p.Volatile() && mgr.remote.state.Load() == remoteExhausted && ks.OverMemory(limit+limit/usedSlackDivisor)
-	return (p == store.NoEviction || noVolatileKeys) && mgr.opt.FillsFirst()
+	noVictims := ks.SparesKeys(p) && mgr.remote.state.Load() == remoteExhausted && ks.OverMemory(limit+limit/usedSlackDivisor)
+	return (p == store.NoEviction || noVictims) && mgr.opt.FillsFirst()
 }
 
 // tellPrimaries sends a notice to all primaries of this node's replicas while it is full, and once afterwards.

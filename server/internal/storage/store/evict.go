@@ -18,7 +18,7 @@ import (
 // again, and never evicts a key early.
 //
 // Random policies evict the best of several random ranks, because sampling neighbours in hash order favours keys that
-// follow a wide gap. If a volatile policy has too few keys to sample, see volatileScanner.
+// follow a wide gap. If too few keys are evictable for sampling, see victimScanner.
 //
 // Writers evict inline, each with one of a few evictors that have separate pools. With a single evictor, a preempted
 // thread would either stall all other writers or let them write without limit.
@@ -37,7 +37,7 @@ const (
 	evictors            = 8    // maximum concurrent Evict calls; further ones get EvictMore at once
 	maxSamples          = 1024 // cap on maxmemory-samples; the candidate pool makes more pointless
 	maxRun              = 64   // keys sampled per latch hold: a few microseconds
-	maxSampledKeys      = 512  // keys sampled per eviction when few have an expiry
+	maxSampledKeys      = 512  // keys sampled per eviction when few are evictable
 	sumEvery            = 8    // evictions between checks of the clock and of total memory
 	urgentExpiryDivisor = 2    // expireUrgently gets half of Evict's time budget
 	urgentExpiryMargin  = 64   // urgent expiry frees an extra 1/64 of the limit, for the next writes
@@ -67,7 +67,7 @@ type eviction struct {
 	noneExpiredAt    atomic.Int64  // unix ms when expireUrgently last found nothing expired
 	overSince        atomic.Int64  // when Evict first found memory over the limit; 0 = within the limit
 	overFor          atomic.Int64  // total nanoseconds over the limit before overSince
-	scanner          volatileScanner
+	scanner          victimScanner
 	evictors         [evictors]evictor
 	evictedBytes     atomic.Int64
 	victimIdle       atomic.Int64 // moving average of the victims' idle time, in 1/victimIdleUnit seconds
@@ -107,8 +107,8 @@ func (ks *Keyspace) SetEviction(p Policy, samples int) {
 	ks.eviction.backoffUntil.Store(0)
 }
 
-// Eviction returns the policy that picks the victims, and the number of samples. Initially and during imports, it is
-// NoEviction. A density policy is replaced by LRU while that has fewer misses.
+// Eviction returns the policy that picks the victims, and the number of samples. It is NoEviction initially, and
+// while imports protect all keys. A density policy is replaced by LRU while that has fewer misses.
 func (ks *Keyspace) Eviction() (p Policy, samples int) {
 	if p, samples = ks.evictionSetting(); ks.eviction.byRecency.Load() {
 		p = p.withoutDensity()
@@ -116,11 +116,17 @@ func (ks *Keyspace) Eviction() (p Policy, samples int) {
 	return p, samples
 }
 
+// SparesKeys reports whether eviction under p may find no victim although there are keys. It needs no latch.
+func (ks *Keyspace) SparesKeys(p Policy) bool { return p.Volatile() || ks.ImportHold() != 0 }
+
 // MostKeysAreEvictable reports whether the policy may evict nine in ten keys. It needs no latch.
 func (ks *Keyspace) MostKeysAreEvictable() bool {
 	p, _ := ks.Eviction()
-	if p == NoEviction || !p.Volatile() {
-		return p != NoEviction
+	switch {
+	case p == NoEviction || ks.ImportHold() != 0:
+		return false
+	case !p.Volatile():
+		return true
 	}
 	var volatile int64
 	for db := range ks.dbs {
@@ -132,7 +138,7 @@ func (ks *Keyspace) MostKeysAreEvictable() bool {
 // evictionSetting is Eviction without the replacement by LRU.
 func (ks *Keyspace) evictionSetting() (p Policy, samples int) {
 	v := ks.eviction.setting.Load()
-	if !ks.ImportMode() && ks.ImportHold() == 0 {
+	if !ks.importsProtectAll() {
 		p = Policy(v >> 32)
 	}
 	return p, int(v & (1<<32 - 1))
@@ -227,7 +233,7 @@ type evictor struct {
 
 	best    candidates
 	sampler slotSampler
-	scanner *volatileScanner
+	scanner *victimScanner
 	sampled int // further evictions whose samples the pool has had already
 
 	// State of the current call.
@@ -322,20 +328,23 @@ func (e *evictor) fillPool(evictions int) EvictResult {
 		if e.best.n > poolSize/2 {
 			return EvictDone
 		}
-		return e.scanVolatile()
+		return e.scanForVictims()
 	}
 	e.seen, e.sampled = 0, evictions-1
 	samples := evictions * e.samples
 	visits := 2*samples + 1 // extra visits, since a slot may have too few keys or be empty by now
-	if e.policy.Volatile() {
-		visits = min(visits, maxSampledKeys/e.sampler.run)
+	switch most := maxSampledKeys / e.sampler.run; {
+	case e.ks.ImportHold() != 0: // the share of protected keys is unknown
+		visits = most
+	case e.policy.Volatile():
+		visits = min(visits, most)
 	}
 	for e.seen < samples && visits > 0 && e.sampler.left > 0 {
 		visits -= e.sampleSlots(samples, visits)
 	}
 	e.sampler.left -= evictions
-	if e.best.n == 0 && e.policy.Volatile() {
-		return e.scanVolatile()
+	if e.best.n == 0 && e.ks.SparesKeys(e.policy) {
+		return e.scanForVictims()
 	}
 	return EvictDone
 }

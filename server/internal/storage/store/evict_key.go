@@ -38,7 +38,7 @@ func (e *evictor) sampleSlots(samples, limit int) (drawn int) {
 
 // consider adds an item to the eviction candidates if it ranks low enough. The caller must hold the latch.
 func (e *evictor) consider(it Item) {
-	rank, ok := e.rank(it)
+	rank, ok := e.rank(e.db, it)
 	if !ok {
 		return
 	}
@@ -49,7 +49,10 @@ func (e *evictor) consider(it Item) {
 }
 
 // rank returns an item's eviction rank, lowest first, or false if it is not evictable. The caller must hold the latch.
-func (e *evictor) rank(it Item) (rank int64, ok bool) {
+func (e *evictor) rank(db int, it Item) (rank int64, ok bool) {
+	if e.ks.importProtects(db, it) {
+		return 0, false
+	}
 	size := 0
 	if e.policy.density() { // the size costs another cache miss
 		size = it.Size()
@@ -101,14 +104,14 @@ func (e *evictor) evict(c *candidate, mayRequeue bool) int64 {
 	ks, db := e.ks, int(c.db)
 	ks.LockSlot(c.slot)
 	defer ks.UnlockSlot(c.slot)
-	if ks.ImportHold() != 0 || !ks.mayDrop(c.slot) {
+	if !ks.mayDrop(c.slot) {
 		return 0
 	}
 	it := ks.findHash(c.slot, db, c.hash)
 	if !it.Exists() {
 		return 0
 	}
-	rank, ok := e.rank(it)
+	rank, ok := e.rank(db, it)
 	if !ok || rank > e.ceiling {
 		return 0
 	}

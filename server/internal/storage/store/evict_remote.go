@@ -26,16 +26,16 @@ const (
 // remoteEvictor evicts for replicas and estimates ranks. It keeps no candidates, as each call covers different slots.
 type remoteEvictor struct {
 	evictor
-	scanners map[string]*volatileScanner // keyed by RemoteEviction.Requester
+	scanners map[string]*victimScanner // keyed by RemoteEviction.Requester
 }
 
-func (r *remoteEvictor) scannerFor(requester string) *volatileScanner {
+func (r *remoteEvictor) scannerFor(requester string) *victimScanner {
 	w := r.scanners[requester]
 	if w == nil {
 		if r.scanners == nil || len(r.scanners) == maxRequesters {
-			r.scanners = make(map[string]*volatileScanner)
+			r.scanners = make(map[string]*victimScanner)
 		}
-		w = new(volatileScanner)
+		w = new(victimScanner)
 		r.scanners[requester] = w
 	}
 	return w

@@ -70,8 +70,9 @@ type Keyspace struct {
 	dueSlots     bitmap              // slots whose due is not 0: those with a key that expires
 	maxExpiryLag atomic.Int64        // copy of expirer.maxLag, in ms
 
-	importHold   atomic.Int64 // an ImportHold; written under all latches
-	keepsOverdue atomic.Bool  // derived from importHold
+	importHold   atomic.Int64                // an ImportHold; written under all latches
+	keepsOverdue atomic.Bool                 // derived from importHold
+	importScope  atomic.Pointer[ImportScope] // nil for all keys
 
 	overhead   *overhead.Meter // memory besides keys that counts toward the limit
 	coarseMem  atomic.Int64    // approximates KeyBytes to within Shards*memFlush bytes

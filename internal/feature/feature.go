@@ -12,7 +12,7 @@
 package feature
 
 // Current is the highest level that this version speaks. It also speaks all lower levels.
-const Current = 21
+const Current = 22
 
 // Each constant is the lowest level at which every node supports the feature.
 const (
@@ -119,6 +119,9 @@ const (
 	// JournalCompression: nodes can load a journal with compressed blocks. No other node reads a journal, so only
 	// preserve-downgrade prevents them.
 	JournalCompression = 21
+
+	// MixedTimeouts: members can have different node timeouts, whose range the cluster map holds.
+	MixedTimeouts = 22
 )
 
 // OfRelease returns the level of a release that preserve-downgrade can name, or 0 for any other text.

@@ -122,6 +122,9 @@ func New(opt Options) *StateMachine {
 	}
 }
 
+// SetNodeTimeout replaces Options.NodeTimeout. Deadlines that are already set stay.
+func (sm *StateMachine) SetNodeTimeout(timeout time.Duration) { sm.opt.NodeTimeout = timeout }
+
 func (sm *StateMachine) resendInterval() time.Duration { return sm.opt.NodeTimeout / resendDivisor }
 func (sm *StateMachine) linger() time.Duration         { return sm.opt.NodeTimeout / lingerDivisor }
 

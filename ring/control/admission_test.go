@@ -8,6 +8,7 @@ import (
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
 func (x *testNode) admitted() bool {
@@ -39,6 +40,10 @@ func TestAdmissionToRunningCluster(t *testing.T) {
 	testenv.CheckOnly(t, "it takes a second or so")
 	runVirtual(t, func(t *testing.T) {
 		x := formWithPeers(t, 3)[2]
+		// While the level is held, a node with another timeout gets no lease.
+		if err := x.node.SetSetting(t.Context(), controller.PreserveDowngradeSetting, "0.4.0"); err != nil {
+			t.Fatal(err)
+		}
 		x.stop()
 		x.identify = withOtherSecret
 		if err := x.start(); !errors.Is(err, ErrRefused) {

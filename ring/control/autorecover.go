@@ -52,7 +52,7 @@ func (pl *Plane) autoRecoverQuorum(ctx context.Context) {
 func (w *quorumWatch) poll(ctx context.Context) {
 	pl := w.plane
 	canFound := pl.diskProblem() == "" && !pl.departures.leaving.Load()
-	if noQuorumFor(pl.View()) < quorumLostAfter*pl.cfg.NodeTimeout || !canFound {
+	if noQuorumFor(pl.View()) < quorumLostAfter*pl.longestTimeout() || !canFound {
 		w.due = 0
 		return
 	}

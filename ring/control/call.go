@@ -67,7 +67,7 @@ func callLeaderWithRetry[Resp any](ctx context.Context, n *Plane, name string, r
 	for began := Mono(); ; {
 		resp, err := CallLeader[Resp](ctx, n, name, req)
 		nobody := errors.Is(err, rpc.ErrNotLeader) || errors.Is(err, ErrNoLeader) || errors.Is(err, syscall.ECONNREFUSED)
-		if !nobody || Mono()-began > leaderWaitTimeouts*n.cfg.NodeTimeout {
+		if !nobody || Mono()-began > leaderWaitTimeouts*n.longestTimeout() {
 			return resp, n.explainLeaderError(err)
 		}
 		select {

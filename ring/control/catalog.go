@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
 // Catalog is a node's access to the cluster-wide definitions: settings, users and function libraries. See
@@ -31,7 +32,7 @@ type Catalog struct {
 	latest      Snapshot
 	confirmed   uint64        // number of the last confirmed snapshot
 	progress    chan struct{} // if not nil, closed at the next map or confirmation
-	lastRemoval time.Duration // Mono time at which a node last left the map, or 0
+	lingerUntil time.Duration // Mono time until which a node that has left the map may hold a lease
 }
 
 // Snapshot is an immutable state of the catalogue. For settings, see Plane.Setting and OverrideIn.
@@ -83,7 +84,7 @@ func (c *Catalog) observeLocked(old, m *ring.Map) {
 		signal(c.wake)
 	}
 	if slices.ContainsFunc(old.Nodes, func(n ring.Node) bool { return m.IndexOf(n.ID) == ring.None }) {
-		c.lastRemoval = Mono()
+		c.lingerUntil = max(c.lingerUntil, Mono()+controller.LeaseDuration(c.plane.timeoutsIn(old).Longest))
 	}
 	c.notifyLocked()
 }

@@ -42,7 +42,7 @@ type receipt struct {
 // Update returns nil once every node has confirmed the result or holds no lease. It retries through elections, for at
 // most rpc.CallTimeout plus two NodeTimeouts. Its own errors are the three above, and ring.ErrCatalogFull.
 func (c *Catalog) Update(ctx context.Context, kind ring.Kind, edit func(*ring.Section) (map[string]string, error)) error {
-	ctx, cancel := context.WithTimeout(ctx, rpc.CallTimeout+leaderWaitTimeouts*c.plane.cfg.NodeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, rpc.CallTimeout+leaderWaitTimeouts*c.plane.longestTimeout())
 	defer cancel()
 	select {
 	case c.updating[kind] <- struct{}{}:
@@ -112,7 +112,7 @@ func (c *Catalog) handleUpdate(ctx context.Context, _ bus.Peer, batch []byte) (r
 	return c.commit(ctx, func(l *leadership) ([]ring.Change, error) {
 		m := c.plane.Map()
 		if !m.Catalog.Used() && c.plane.usableLevel(m) < feature.Catalog {
-			if Mono()-l.since < c.plane.cfg.NodeTimeout {
+			if Mono()-l.since < c.plane.longestTimeout() {
 				return nil, ErrNoLeader // a new leader may not have heard all levels yet
 			}
 			return nil, ErrNoCatalog
@@ -167,12 +167,10 @@ func (c *Catalog) commit(ctx context.Context, decide func(*leadership) ([]ring.C
 }
 
 func (c *Catalog) receipt(l *leadership) receipt {
-	m, now, lease := c.plane.Map(), Mono(), controller.LeaseDuration(c.plane.cfg.NodeTimeout)
+	m, now, lease := c.plane.Map(), Mono(), controller.LeaseDuration(c.plane.longestTimeout())
 	r := receipt{Epoch: m.Epoch}
 	c.plane.pub.Lock()
-	if c.lastRemoval != 0 {
-		r.Linger = max(0, c.lastRemoval+lease-now)
-	}
+	r.Linger = max(0, c.lingerUntil-now)
 	c.plane.pub.Unlock()
 	if now-l.since <= lease {
 		return r // any node may still hold a lease from the previous leader
@@ -189,18 +187,17 @@ func (c *Catalog) receipt(l *leadership) receipt {
 
 // confirm is the caller's part of every update. It waits until this node has confirmed the receipt's map, and each
 // other node has too or holds no lease for an earlier map. All such leases began before the receipt was issued,
-// whichever leader granted them, so none outlasts one NodeTimeout from now.
+// whichever leader granted them, so none outlasts the longest node timeout from now.
 func (c *Catalog) confirm(ctx context.Context, r receipt) error {
 	pl, began, req := c.plane, Mono(), receipt{Epoch: r.Epoch}
-	leases, cancel := context.WithTimeout(ctx, pl.cfg.NodeTimeout)
-	defer cancel()
 	if _, err := c.handleConfirm(ctx, bus.Peer{}, req); err != nil {
 		return ErrUnconfirmed
 	}
+	timeout := pl.longestTimeout() // only now is the map as new as the receipt
+	leases, cancel := context.WithTimeout(ctx, began+timeout-Mono())
+	defer cancel()
 	pl.pub.Lock()
-	if c.lastRemoval != 0 { // a node may also have been removed since the receipt
-		r.Linger = max(r.Linger, c.lastRemoval+controller.LeaseDuration(pl.cfg.NodeTimeout)-began)
-	}
+	r.Linger = max(r.Linger, c.lingerUntil-began) // a node may also have been removed since the receipt
 	nodes := pl.Map().Nodes
 	pl.pub.Unlock()
 	ask := func(ctx context.Context, n ring.Node) (struct{}, error) {
@@ -214,8 +211,8 @@ func (c *Catalog) confirm(ctx context.Context, r receipt) error {
 		}
 		return struct{}{}, nil
 	}
-	rpc.Broadcast(leases, nodes, rpc.Limits{Timeout: pl.cfg.NodeTimeout}, ask, nil)
-	pause(leases, began+r.Linger-Mono())
+	rpc.Broadcast(leases, nodes, rpc.Limits{Timeout: timeout}, ask, nil)
+	pause(ctx, began+r.Linger-Mono())
 	if ctx.Err() != nil {
 		return ErrUnconfirmed
 	}

@@ -48,7 +48,7 @@ func (lc *leaseClient) markDisconnected(why error) {
 		since = time.Now().Add(lc.connectivity.leaseEnd - now).UnixMilli()
 	}
 	// A refusal by the leader is no loss of quorum; logFailure logs it.
-	if without := now - lc.connectivity.leaseEnd; !isRefusal(why) && !lc.connectivity.lossLogged && without > quorumLostAfter*lc.plane.cfg.NodeTimeout {
+	if without := now - lc.connectivity.leaseEnd; !isRefusal(why) && !lc.connectivity.lossLogged && without > quorumLostAfter*lc.plane.longestTimeout() {
 		lc.connectivity.lossLogged = true
 		advice := "Restart the missing nodes, or run cachectl recover if they are permanently lost."
 		if lc.plane.disksCostQuorum() {
@@ -167,7 +167,7 @@ func (pl *Plane) quorumError() error {
 // explainLeaderError replaces a connection error with a more helpful one if quorum has been lost.
 func (pl *Plane) explainLeaderError(err error) error {
 	var unreachable net.Error
-	if noQuorumFor(pl.View()) > quorumLostAfter*pl.cfg.NodeTimeout && (errors.Is(err, rpc.ErrNotLeader) || errors.Is(err, ErrNoLeader) || errors.As(err, &unreachable)) {
+	if noQuorumFor(pl.View()) > quorumLostAfter*pl.longestTimeout() && (errors.Is(err, rpc.ErrNotLeader) || errors.Is(err, ErrNoLeader) || errors.As(err, &unreachable)) {
 		return pl.quorumError()
 	}
 	return err

@@ -13,7 +13,8 @@
 //     of a cluster's only member does not expire (solelease.go).
 //   - A lease is valid only with a map of at least the epoch it names. So its holder knows every change committed
 //     before the lease began, and has confirmed that map's catalogue (catalog.go).
-//   - A new leader waits one full lease before it replaces a silent primary.
+//   - A new leader waits one full lease before it replaces a silent primary. If the members' timeouts differ, it
+//     goes by the longest (timeouts.go).
 //   - Only the incarnation in the map gets a lease. A restarted process has lost its keys, so one commit must first
 //     record the restart and reassign its slots, or restore them from journals in a new term (controller/restart.go). A
 //     second process with the same ID is refused (duplicate.go).
@@ -29,6 +30,7 @@
 //	Catalog.deliver      delivers new settings, users and functions to subscribers
 //	Catalog.checkpoint   takes a Raft snapshot after a change of users or functions
 //	persistLoop          writes the peers file
+//	recordTimeout        saves a new node timeout, once
 //	keyManager.run       rotates the bus keys
 //	discovery.run        retries until the node is in a cluster
 //	invitations.run      invites new nodes at the addresses of missing members
@@ -54,6 +56,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/nodetimeout"
 	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/gossip"
@@ -66,7 +69,7 @@ const (
 	// DefaultNodeTimeout is the default time after which a silent node is replaced.
 	DefaultNodeTimeout = time.Second
 	// MinNodeTimeout is the lowest NodeTimeout. Below it, scheduling jitter would trigger elections.
-	MinNodeTimeout = 100 * time.Millisecond
+	MinNodeTimeout = nodetimeout.Min
 
 	// joinCheckTimeout bounds the check that a --join address belongs to this node's cluster.
 	joinCheckTimeout = time.Second

@@ -96,6 +96,9 @@ type clusterState struct {
 	DataLevel       int  `json:"data_level,omitempty"`
 	CompressionUsed bool `json:"compression_used,omitempty"`
 
+	// NodeTimeout is the timeout with which the node last served, or 0; see Plane.recordTimeout.
+	NodeTimeout time.Duration `json:"node_timeout,omitempty"`
+
 	catalogUsed bool // see phaseMemberWithCatalog
 }
 
@@ -306,7 +309,7 @@ func (d *Dir) enterLocked(cluster string, p phase) error {
 	cs := is
 	cs.ID, cs.Phase, cs.Rejoining = cluster, p, is.Phase == phaseRemoved && p == phaseNone
 	if p == phaseNone {
-		cs.catalogUsed, cs.DataLevel, cs.CompressionUsed = false, 0, false
+		cs.catalogUsed, cs.DataLevel, cs.CompressionUsed, cs.NodeTimeout = false, 0, false, 0
 	}
 	if is == cs || is.Phase == phaseRemoved && p == phaseMember {
 		return nil

@@ -45,16 +45,14 @@ type locateReply struct {
 	// The responder's own cluster ID and NodeTimeout, set only while it holds a lease.
 	Cluster string        `json:"cluster,omitempty"`
 	Timeout time.Duration `json:"timeout,omitempty"`
+	// MayMix means that the cluster accepts a node with another timeout.
+	MayMix bool `json:"may_mix,omitempty"`
 }
-
-// ErrNodeTimeout means that this node's NodeTimeout differs from its running cluster's. It would get no lease and, as
-// leader, would grant none to the nodes that have the data.
-var ErrNodeTimeout = errors.New("the node timeout must be the same on all nodes")
 
 // CheckDuplicate probes the node's last address and its peers, and returns ErrDuplicateNode if another process has this
 // node's ID. It must be called before this process listens on the bus. If no peer replies, the node may start.
 //
-// It returns ErrNodeTimeout if a serving member has a different nodeTimeout (0 matches any), and ErrRefused if no
+// It returns ErrNodeTimeout if a serving member requires another nodeTimeout (0 matches any), and ErrRefused if no
 // serving member accepts this node and most members reject its secret. Other processes at their addresses do not count.
 func (d *Dir) CheckDuplicate(ctx context.Context, id bus.Identity, join []string, nodeTimeout time.Duration) error {
 	var addrs []string
@@ -92,7 +90,7 @@ func (d *Dir) CheckDuplicate(ctx context.Context, id bus.Identity, join []string
 			refusals, reason = refusals+1, p.err
 		case p.serves(d.ClusterID()):
 			served = true
-			if nodeTimeout != 0 && p.Timeout != nodeTimeout {
+			if nodeTimeout != 0 && p.Timeout != nodeTimeout && !p.MayMix {
 				other = fmt.Errorf("%w: %v here, %v in the cluster", ErrNodeTimeout, nodeTimeout, p.Timeout)
 			}
 		}
@@ -111,6 +109,7 @@ func (d *Dir) duplicateError(addr string) error {
 func (pl *Plane) handleLocate(ctx context.Context, _ bus.Peer, req locateRequest) (reply locateReply, err error) {
 	if pl.LeaseUntil() > Mono() {
 		reply.Cluster, reply.Timeout = pl.dir.ClusterID(), pl.cfg.NodeTimeout
+		reply.MayMix = controller.MayMixTimeouts(pl.Map(), pl.Level())
 	}
 	if addr, err := pl.peers.busAddr(req.Node); err == nil && pl.runsAt(ctx, req.Node, addr) {
 		reply.Bus = addr
@@ -147,7 +146,7 @@ func (l *leadership) findDuplicate(ctx context.Context, now ring.Node) (at strin
 		silent = Mono() - max(v.LastRequest, l.since)
 	}
 	l.mu.Unlock()
-	if known || silent > l.plane.cfg.NodeTimeout*controller.DownAfter/8 || !l.plane.runsAt(ctx, now.ID, was.Bus) {
+	if known || silent > l.plane.longestTimeout()*controller.DownAfter/8 || !l.plane.runsAt(ctx, now.ID, was.Bus) {
 		return ""
 	}
 	return was.Bus
@@ -206,7 +205,7 @@ func (lc *leaseClient) onSelfRedirect(ctx context.Context, said rpc.LeaderHint) 
 	switch {
 	case lc.plane.cons.Load().State() == raft.Leader || now-was.last > lc.plane.cfg.NodeTimeout:
 		lc.selfRedirects.since = now
-	case now-was.since > selfRedirectTimeouts*lc.plane.cfg.NodeTimeout && lc.duplicateRunsAt(ctx, said.Bus):
+	case now-was.since > selfRedirectTimeouts*lc.plane.longestTimeout() && lc.duplicateRunsAt(ctx, said.Bus):
 		lc.plane.fail(lc.plane.dir.duplicateError(said.Bus))
 	}
 	return ErrNoLeader

@@ -10,6 +10,7 @@ import (
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
 // copyOf returns a node on a clone of x's directory. x must be stopped.
@@ -195,12 +196,15 @@ func TestMistakenForLeader(t *testing.T) {
 	})
 }
 
-// TestOtherNodeTimeout checks that a member or new node with a different timeout is refused before it opens a port,
-// unless no node is serving.
+// TestOtherNodeTimeout checks that a member or new node with a different timeout is refused before it opens a port
+// while the protocol level is held, unless no node is serving.
 func TestOtherNodeTimeout(t *testing.T) {
 	runVirtual(t, func(t *testing.T) {
 		nodes := form(t, 3)
 		member, rest := nodes[2], nodes[:2]
+		if err := member.node.SetSetting(t.Context(), controller.PreserveDowngradeSetting, "0.4.0"); err != nil {
+			t.Fatal(err)
+		}
 		wait(t, "the node to know where the others are", func() bool {
 			peers := map[ring.NodeID]string{}
 			_, err := member.node.dir.read(peersFile, &peers)

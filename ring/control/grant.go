@@ -23,7 +23,8 @@ const (
 	verifyRounds = 3
 	// A round without a quorum ends after NodeTimeout/verifyTimeoutDivisor.
 	verifyTimeoutDivisor = 20
-	// maxLeaseAge bounds leaseReply.Age, in sixteenths of NodeTimeout. A lease lasts 12, and heartbeats are 2 apart.
+	// maxLeaseAge bounds leaseReply.Age, in sixteenths of the holder's timeout. A lease lasts 12, and heartbeats are at
+	// most 2 apart.
 	maxLeaseAge = 3
 )
 
@@ -59,8 +60,8 @@ func (l *leadership) lease(ctx context.Context, req leaseRequest) (leaseReply, e
 	l.plane.levels.record(req.Node.ID, req.Level, m)
 	// Declaring a node removed or diverged needs a fresh quorum check. A plain lease can be shortened instead.
 	servers := l.servers()
-	l.cons.trans.setHalfRate(raft.ServerID(req.Node.ID), req.SupportsAge && !servers[req.Node.ID])
-	if age := received - l.lastQuorumTime(servers); req.SupportsAge && req.TermStart == nil && m.IndexOf(req.Node.ID) != ring.None && age <= l.plane.cfg.NodeTimeout*maxLeaseAge/16 {
+	l.cons.trans.setHalfRate(raft.ServerID(req.Node.ID), req.SupportsAge && !servers[req.Node.ID] && req.Timeout >= l.plane.cfg.NodeTimeout)
+	if age := received - l.lastQuorumTime(servers); req.SupportsAge && req.TermStart == nil && m.IndexOf(req.Node.ID) != ring.None && age <= req.Timeout*maxLeaseAge/16 {
 		reply, err := l.grant(req)
 		if reply.Removed {
 			return leaseReply{}, controller.ErrNotMember
@@ -123,7 +124,8 @@ func (l *leadership) grant(req leaseRequest) (leaseReply, error) {
 	}
 	// Grant nothing while the map has an older incarnation, or the node would serve slots whose data it has lost. The
 	// same goes for a node whose map has diverged; see backup.go.
-	same := req.Report.Epoch <= max(l.mu.floor, m.Epoch) && m.Node(m.IndexOf(req.Node.ID)).Incarnation == req.Node.Incarnation && l.plane.levels.mayServe(req.Level, controller.LeaseDuration(l.plane.cfg.NodeTimeout))
+	same := req.Report.Epoch <= max(l.mu.floor, m.Epoch) && m.Node(m.IndexOf(req.Node.ID)).Incarnation == req.Node.Incarnation && l.plane.levels.mayServe(req.Level, controller.LeaseDuration(l.plane.timeoutsIn(m).Longest))
+	same = same && l.plane.coversLease(m, req.Timeout)
 	same = same && (Mono() > l.mu.fencedUntil || !slices.Contains(l.mu.fenced, req.Node.ID))
 	reply := leaseReply{
 		Granted: same, Term: l.term, Epoch: max(l.mu.floor, m.Epoch),
@@ -148,7 +150,7 @@ func (l *leadership) grant(req leaseRequest) (leaseReply, error) {
 		reply.Map, reply.Catalog = l.mu.wire, m.Catalog.Versions()
 	}
 	if same {
-		v.GrantedUntil = Mono() + controller.LeaseDuration(l.plane.cfg.NodeTimeout)
+		v.GrantedUntil = Mono() + controller.LeaseDuration(req.Timeout)
 	}
 	return reply, nil
 }
@@ -184,11 +186,12 @@ func (l *leadership) recordRequest(received time.Duration, req leaseRequest) boo
 	if req.Term != l.term {
 		r.Synced = nil // may be a delayed report for an earlier leader; see leaseClient.reportAcked
 	}
-	changed := v.Report == nil || *v.Advertised != req.Node || received-v.LastRequest > l.plane.cfg.NodeTimeout*controller.FreshFor/8 || r.Leaving != v.Report.Leaving ||
+	changed := v.Report == nil || *v.Advertised != req.Node || received-v.LastRequest > req.Timeout*controller.FreshFor/8 || r.Leaving != v.Report.Leaving ||
 		len(r.Behind) > 0
 	changed = l.recordJournal(v, received, &req) || changed
 	l.mu.reportsChanged = l.mu.reportsChanged || v.Report == nil || controller.ReportChanged(r, v.Report)
 	v.LastRequest, v.Advertised, v.Report, l.mu.requests[req.Node.ID], v.Unreachable = received, &req.Node, r, req.Number, false
+	v.Timeout = req.Timeout
 	l.publishDisk(req.Node.ID, r)
 	if !r.Leaving {
 		v.ExitApproved = 0
@@ -245,7 +248,6 @@ func (l *leadership) recordJournal(v *Liveness, received time.Duration, req *lea
 // heartbeatLoop triggers Raft heartbeats periodically, and for each batch of quorum checks. A check succeeds once a
 // quorum acknowledges a heartbeat sent after the request arrived.
 func (l *leadership) heartbeatLoop() {
-	schedule := renewalSchedule(l.plane.cfg.NodeTimeout)
 	heartbeats := verifier{cons: l.cons}
 	beat := time.NewTimer(0)
 	defer beat.Stop()
@@ -257,7 +259,7 @@ func (l *leadership) heartbeatLoop() {
 		case <-beat.C:
 		case a := <-l.quorumChecks:
 			batch = append(batch, a)
-			if wait := schedule.wait(Mono()); wait > 0 {
+			if wait := l.schedule().wait(Mono()); wait > 0 {
 				select {
 				case <-l.ctx.Done():
 				case <-time.After(wait):
@@ -276,7 +278,7 @@ func (l *leadership) heartbeatLoop() {
 		for _, a := range batch {
 			a.done <- errNoQuorum
 		}
-		next := schedule.nextHeartbeat(Mono())
+		next := l.schedule().nextHeartbeat(Mono())
 		if len(l.servers()) == 1 { // no followers: the timer only drives periodic work
 			next += controller.RenewInterval(l.plane.cfg.NodeTimeout) / heartbeatsPerRenewal
 		}
@@ -284,6 +286,11 @@ func (l *leadership) heartbeatLoop() {
 		l.plane.lease.renewIfDue()
 		clock.RunDue()
 	}
+}
+
+// schedule paces the heartbeats for the follower that is the first to suspect its leader.
+func (l *leadership) schedule() renewalSchedule {
+	return renewalSchedule(l.plane.timeoutsIn(l.plane.Map()).Shortest)
 }
 
 // awaitQuorum completes checks as voters acknowledge, and returns those still pending at the timeout. VerifyLeader also

@@ -57,7 +57,7 @@ func (pl *Plane) handOver(ctx context.Context, decide func(*State) ([]ring.Chang
 	}
 	for began := Mono(); ; {
 		h, err := l.handOver(ctx, decide)
-		retryUntil := l.since + pl.cfg.NodeTimeout
+		retryUntil := l.since + pl.longestTimeout()
 		if errors.Is(err, controller.ErrRebalanceTarget) {
 			retryUntil = began + rebalanceWait
 		}

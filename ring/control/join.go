@@ -118,7 +118,7 @@ func (pl *Plane) accept(ctx context.Context, from bus.Peer, req joinRequest) (jo
 			return joinReply{}, pl.notLeader()
 		}
 		req.Forwarded = true
-		if noQuorumFor(pl.View()) > quorumLostAfter*pl.cfg.NodeTimeout {
+		if noQuorumFor(pl.View()) > quorumLostAfter*pl.longestTimeout() {
 			return joinReply{}, pl.quorumError()
 		}
 		return CallLeader[joinReply](ctx, pl, "join", req)
@@ -128,14 +128,14 @@ func (pl *Plane) accept(ctx context.Context, from bus.Peer, req joinRequest) (jo
 			return joinReply{}, err
 		}
 	}
-	if err := errors.Join(pl.checkTimeout(req.Timeout), pl.checkCanReadMap(req.Level)); err != nil {
+	if err := errors.Join(pl.checkTimeout(req.Node.ID, req.Timeout, req.Level), pl.checkCanReadMap(req.Level)); err != nil {
 		return joinReply{}, err
 	}
 	if at := l.findDuplicate(ctx, req.Node); at != "" {
 		return joinReply{}, fmt.Errorf("%w: node %s is at bus address %s", ErrDuplicateNode, req.Node.ID.Short(), at)
 	}
 	pl.levels.record(req.Node.ID, req.Level, pl.Map())
-	m, err := l.admit(ctx, req.Node, req.Level)
+	m, err := l.admit(ctx, req.Node, req.Level, req.Timeout)
 	if err != nil {
 		return joinReply{}, err
 	}

@@ -332,14 +332,16 @@ func isBatched(c ring.Change) bool {
 
 // currentState returns the controller's input, without the target placement.
 func (l *leadership) currentState() State {
+	m := l.plane.Map()
+	timeouts := l.plane.timeoutsIn(m)
 	s := State{
 		Wall:        time.Now().UnixMilli(),
-		LeaderSince: l.since, NodeTimeout: l.plane.cfg.NodeTimeout, Self: l.plane.Self(),
+		LeaderSince: l.since, NodeTimeout: timeouts.Longest, ShortestTimeout: timeouts.Shortest, Self: l.plane.Self(),
 		ReplicasFlag: l.plane.cfg.Replicas, Flags: l.plane.cfg.Settings, NodeFlags: l.plane.cfg.NodeFlags,
-		Level: l.plane.usableLevel(l.plane.Map()), MinSpreadSlots: controller.MinSpreadSlots, Costs: l.sizes.costs.Load(),
+		Level: l.plane.usableLevel(m), MinSpreadSlots: controller.MinSpreadSlots, Costs: l.sizes.costs.Load(),
 		LostSlotsAfter: cmp.Or(l.plane.cfg.LostSlotsAfter, DefaultLostSlotsAfter), LostSlotsAuto: l.plane.cfg.LostSlotsAfter == 0,
 		RepairAfter: l.plane.cfg.RepairAfter,
-		Map:         l.plane.Map(), Voters: l.servers(),
+		Map:         m, Voters: l.servers(),
 		AutoRemoveAfter: l.plane.cfg.AutoRemoveAfter, AutoRecover: l.plane.cfg.AutoRecover, LastView: cmp.Or(l.view.Load(), l.plane.View()).Nodes,
 		HandoffSince:  func(slot int) uint64 { return l.mu.since[slot] },
 		ReplicasSince: func(slot int) uint64 { return l.mu.replicasSince[slot] },
@@ -449,13 +451,13 @@ func (l *leadership) liveness() map[ring.NodeID]Liveness {
 }
 
 // admit adds a node to the map, or updates its description.
-func (l *leadership) admit(ctx context.Context, node ring.Node, level int) (*ring.Map, error) {
+func (l *leadership) admit(ctx context.Context, node ring.Node, level int, timeout time.Duration) (*ring.Map, error) {
 	m := l.plane.Map()
 	node.Draining = false
 	at := m.IndexOf(node.ID)
 	if at == ring.None {
 		l.plane.log.Info("accepting a node", "node", node.Addr, "id", node.ID.Short())
-		return l.addNode(node, level)
+		return l.addNode(node, level, timeout)
 	}
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -470,13 +472,16 @@ func (l *leadership) admit(ctx context.Context, node ring.Node, level int) (*rin
 }
 
 // addNode adds a node to the map. Its join request counts as contact, or it would seem silent since the term began.
-func (l *leadership) addNode(node ring.Node, level int) (*ring.Map, error) {
+func (l *leadership) addNode(node ring.Node, level int, timeout time.Duration) (*ring.Map, error) {
 	l.proposing.Lock()
 	defer l.proposing.Unlock()
 	if err := l.plane.checkCanReadMap(level); err != nil {
 		return nil, err // the map has changed since accept checked
 	}
-	m, err := l.proposeLocked([]ring.Change{ring.AddNode{Node: node}})
+	// The same commit records a new timeout, because the node knows no former one if it becomes the leader.
+	s := l.currentState()
+	s.Nodes[node.ID], s.Level = Liveness{Timeout: timeout}, min(s.Level, level)
+	m, err := l.proposeLocked(append(controller.ReconcileTimeouts(&s), ring.AddNode{Node: node}))
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err == nil && l.mu.nodes[node.ID] == nil {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"math/rand/v2"
 	"sync/atomic"
 	"time"
@@ -461,18 +460,13 @@ func (pl *Plane) handleLease(ctx context.Context, from bus.Peer, req leaseReques
 	if from.NodeID != string(req.Node.ID) {
 		return leaseReply{}, errors.New("a node cannot request a lease for another node")
 	}
-	if err := errors.Join(req.Node.Validate(), pl.checkTimeout(req.Timeout), pl.checkCanReadMap(req.Level), controller.ValidateReport(&req.Report)); err != nil {
+	if err := errors.Join(req.Node.Validate(), pl.checkCanReadMap(req.Level), controller.ValidateReport(&req.Report)); err != nil {
+		return leaseReply{}, err
+	}
+	if err := pl.checkTimeout(req.Node.ID, req.Timeout, req.Level); err != nil {
 		return leaseReply{}, err
 	}
 	reply, err := l.lease(ctx, req)
 	reply.Wall = pl.wallMicros()
 	return reply, err
-}
-
-// checkTimeout rejects a node with a different NodeTimeout, whose lease could outlast the leader's failover wait.
-func (pl *Plane) checkTimeout(theirs time.Duration) error {
-	if theirs != pl.cfg.NodeTimeout {
-		return fmt.Errorf("the node timeout must be the same on all nodes: --node-timeout is %v on this node and %v on the leader", theirs, pl.cfg.NodeTimeout)
-	}
-	return nil
 }

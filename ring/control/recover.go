@@ -167,7 +167,7 @@ func (rm *recoveryManager) plan(ctx context.Context) (*recoveryPlan, error) {
 		return nil, controller.ErrHasLeader
 	}
 	// Wait until the leases of paused nodes have expired, so that their servingHistory has a gap at the recovery.
-	if noQuorumFor(rm.plane.View()) < quorumLostAfter*rm.plane.cfg.NodeTimeout {
+	if noQuorumFor(rm.plane.View()) < quorumLostAfter*rm.plane.longestTimeout() {
 		return nil, errQuorumJustLost
 	}
 	if r := rm.seek(ctx, rm.plane.peers.peerAddrs()); r.Cluster != "" {
@@ -248,7 +248,7 @@ func (rm *recoveryManager) collectStatus(ctx context.Context, m *ring.Map, asked
 			rm.plane.log.Debug("a node is not responding", "node", ids[i], "err", err)
 		case w.Leased:
 			bad = controller.ErrHasLeader
-		case w.NoQuorumFor < quorumLostAfter*rm.plane.cfg.NodeTimeout:
+		case w.NoQuorumFor < quorumLostAfter*rm.plane.longestTimeout():
 			bad = errQuorumJustLost
 		default:
 			heard[ids[i]] = w

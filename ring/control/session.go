@@ -37,6 +37,7 @@ func (pl *Plane) enterCluster() error {
 		return err
 	}
 	pl.spawn(pl.recovery.run)
+	pl.spawn(pl.recordTimeout)
 	if pl.cfg.AutoRecover {
 		pl.spawn(pl.autoRecoverQuorum)
 	}

@@ -97,7 +97,7 @@ func (pl *Plane) Depart(ctx context.Context, since time.Duration) Departure {
 	}
 	return Departure{
 		Alone: alone, Left: r.Left, HasSuccessors: r.Successors > 0, OnDisk: r.OnDisk, YieldingVote: r.VoteNeeded && !r.KeepsVote,
-		NoQuorum: err != nil && noQuorumFor(pl.View()) >= controller.RestartGrace(pl.cfg.NodeTimeout),
+		NoQuorum: err != nil && noQuorumFor(pl.View()) >= controller.RestartGrace(pl.longestTimeout()),
 	}
 }
 
@@ -135,7 +135,7 @@ func (pl *Plane) announceLeaving(ctx context.Context, since time.Duration, exiti
 				pl.departures.recordLeaving(id, Mono(), pl.cfg.NodeTimeout)
 			}
 			<-permits
-			answers <- err == nil && reply.Leaving || pl.departures.isGone(id, err, Mono(), since, pl.cfg.NodeTimeout)
+			answers <- err == nil && reply.Leaving || pl.departures.isGone(id, err, Mono(), since, pl.longestTimeout())
 		}()
 	}
 	none := true

@@ -69,7 +69,7 @@ func TestJoiningNodeIsNotDown(t *testing.T) {
 		leader := form(t, 1)[0].node
 		end := Mono() + 2*testTimeout
 		wait(t, "the term to age", func() bool { return Mono() > end })
-		if _, err := leader.lead.Load().admit(t.Context(), ring.Node{ID: id("a"), Addr: addrOf(1), Bus: addrOf(2), Weight: 1}, feature.Current); err != nil {
+		if _, err := leader.lead.Load().admit(t.Context(), ring.Node{ID: id("a"), Addr: addrOf(1), Bus: addrOf(2), Weight: 1}, feature.Current, testTimeout); err != nil {
 			t.Fatal(err)
 		}
 		s := leader.lead.Load().currentState()

@@ -24,7 +24,7 @@ resources:
 # A percentage is lowered if it would leave less than 128 MB.
 maxmemory: 70%
 
-# How long a node may be unreachable before its slots fail over. It cannot change while pods run.
+# How long a node may be unreachable before its slots fail over.
 nodeTimeout: 2s
 # How long a node may be down before it is removed from the cluster. If its pod returns, it joins as a new node.
 autoRemoveAfter: 5m

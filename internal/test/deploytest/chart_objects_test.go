@@ -106,9 +106,8 @@ func chartObjects(r *chartRelease) {
 			t.Errorf("%s changed the credentials or the pod template", value)
 		}
 	}
-	r.wantFailure(r.upgradeCommand("nodeTimeout=9s"), "cannot change in a rolling update")
 	r.wantFailure(r.upgradeCommand("tls.existingSecret=certs"), "tls-cluster=optional")
-	r.helm("antiAffinity=hard", "tolerations[0].operator=Exists", "imagePullSecrets[0].name=a", "podLabels.a=b", "podAnnotations.a=b",
+	r.helm("nodeTimeout=9s", "antiAffinity=hard", "tolerations[0].operator=Exists", "imagePullSecrets[0].name=a", "podLabels.a=b", "podAnnotations.a=b",
 		"extraEnv[0].name=A", "service.annotations.a=b", "serviceAccount.annotations.a=b", "priorityClassName=a")
 	r.sh("helm uninstall ringcache; kubectl wait --for=delete pvc/data-ringcache-0 --timeout=5m")
 	r.helm(nowhere)

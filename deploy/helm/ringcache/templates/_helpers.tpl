@@ -214,10 +214,6 @@ No key is evicted. A full node rejects writes.
 {{- if and (dig "status" "replicas" 0 $live) (has "yes" $change) (has "no" $change) }}
   {{- fail "pods with and without TLS could not reach each other: first roll out settings.tls-cluster=optional" }}
 {{- end }}
-{{- $timeout := dig "metadata" "annotations" "ringcache/node-timeout" .Values.nodeTimeout $live }}
-{{- if and (dig "status" "replicas" 0 $live) (ne $timeout .Values.nodeTimeout) }}
-  {{- fail (printf "nodeTimeout cannot change in a rolling update: keep %s, or first scale to 0, which loses all keys without persistence" $timeout) }}
-{{- end }}
 {{- end }}
 
 {{/*

@@ -15,7 +15,6 @@ kind: StatefulSet
 metadata:
   {{- include "ringcache.metadata" . | nindent 2 }}
   annotations:
-    ringcache/node-timeout: {{ .Values.nodeTimeout | quote }}
     ringcache/tls-cluster: {{ include "ringcache.tlsCluster" . | quote }}
     ringcache/zone-source: {{ $zoneSource }}
 spec:

@@ -32,6 +32,7 @@ type Liveness struct {
 	LastRequest   time.Duration // Mono time of the last lease request in this term
 	FirstRequest  time.Duration // Mono time of the first lease request of this process in this term
 	GrantedUntil  time.Duration // Mono time at which the last lease from this leader expires, or 0
+	Timeout       time.Duration // the node timeout of its latest process; 0 before its first request
 	GossipDead    bool          // hint: gossip considers the node dead
 	Unreachable   bool          // hint: a probe has failed to connect since the last request
 	Advertised    *ring.Node    // the node's own description of itself; nil before its first request
@@ -57,12 +58,14 @@ type State struct {
 	Now            time.Duration // Mono time
 	Wall           int64         // Unix ms, for display only
 	LeaderSince    time.Duration // Mono time at which this leader's term began
-	NodeTimeout    time.Duration
-	Replicas       int  // desired replicas per slot, not counting the primary
-	Spread         bool // handoffs may even out the primary slot counts; see primaries.go
-	MinSpreadSlots int  // how many slots a node must lack before Spread gives it any
-	ReplicasFlag   int  // the leader's own --replicas; see replicacount.go
-	Level          int  // the protocol level that all members support
+	NodeTimeout    time.Duration // the longest that any node may have; see timeouts.go
+	Replicas       int           // desired replicas per slot, not counting the primary
+	Spread         bool          // handoffs may even out the primary slot counts; see primaries.go
+	MinSpreadSlots int           // how many slots a node must lack before Spread gives it any
+	ReplicasFlag   int           // the leader's own --replicas; see replicacount.go
+	Level          int           // the protocol level that all members support
+	// ShortestTimeout is the shortest timeout that any node may have. 0 means NodeTimeout.
+	ShortestTimeout time.Duration
 	// BatchReplicaChanges defers in-sync additions and a rebalance's replica drops to a later batch, because each new
 	// map costs every node milliseconds.
 	BatchReplicaChanges bool
@@ -169,6 +172,7 @@ func Decide(s State) Decision {
 	}
 	d.Fenced, d.noCapacity, d.needsCosts = p.fenced, p.noCapacity, p.needsCosts()
 	d.Changes = append(append(d.Changes, p.endRebalance()...), s.reconcileReplicaCount()...)
+	d.Changes = append(d.Changes, ReconcileTimeouts(&s)...)
 	d.Changes = append(d.Changes, s.reconcileSettings()...)
 	d.Changes = append(d.Changes, s.endOverrides()...)
 	d.unsettled, d.underReplicated, d.placing = p.unsettled, p.underReplicated, p.placing(len(d.Changes) > 0 || p.unsettled)

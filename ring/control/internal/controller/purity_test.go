@@ -15,7 +15,7 @@ import (
 var controllerImports = []string{
 	"bytes", "cmp", "context", "crypto/sha256", "encoding/binary", "encoding/hex", "errors", "fmt", "hash/fnv", "log/slog",
 	"maps", "math", "math/bits", "net", "slices", "strconv", "strings", "sync", "sync/atomic", "time",
-	"internal/feature", "internal/hostname", "ring",
+	"internal/feature", "internal/hostname", "internal/nodetimeout", "ring",
 }
 
 // controllerUses limits the packages that could reach the clock or the network to names that do not.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/feature"
+	"github.com/ringcache/ringcache/internal/nodetimeout"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -85,6 +86,11 @@ func SettingLevel(name, value string) int {
 	}
 	if value != "" && (name == CompressionSetting || name == CompressionUsedSetting) {
 		return feature.ValueCompression
+	}
+	if name == nodetimeout.Setting {
+		if timeouts, _ := nodetimeout.Parse(value); timeouts.Mixed() {
+			return feature.MixedTimeouts
+		}
 	}
 	if name == DataLevelSetting {
 		return max(feature.ClusterSettings, ParseDataLevel(value))

@@ -35,6 +35,7 @@ var simSlots = []uint16{0, 1, 2, 777, 4000, 5461, 8191, 9999, 12000, 16383}
 //	simdisk_test.go         slow and hung disks under Raft
 //	simoperator_test.go     new nodes, and the commands of cachectl
 //	simshutdown_test.go     graceful shutdown
+//	simtimeout_test.go      node timeouts that differ and change
 //	simleader_test.go       Raft, and the loop around the controller
 //	simcheck_test.go        checks of promotions and leases
 //	siminvariant_test.go    the invariants of failure handling
@@ -128,6 +129,7 @@ func (s *sim) advanceStep() error {
 		}
 		n.seen = s.Now
 		s.deliver(n)
+		s.recordTimeout(n)
 		s.work(n)
 		s.probeLinks(n)
 		if s.leader != nil && s.Now/simStep%n.every == 0 {

@@ -20,7 +20,8 @@ import (
 //	NODES [OPTION...]       replicas=1, zones=xxy (by node), full=60 (percent of maxmemory), policy=noeviction,
 //	                        old=NODES (of the previous protocol level), journals, sparse (most slots are empty),
 //	                        machines=AAB (by node; old nodes name none, and the first placement then ignores all),
-//	                        repair=auto (--repair-after; 3s unless given, which keeps schedules short)
+//	                        repair=auto (--repair-after; 3s unless given, which keeps schedules short),
+//	                        timeout=1s (--node-timeout, and a protocol level at which it can change)
 //
 //	cut|distrust NODES NODES  drops packets or rejects certificates, in both directions
 //	drop|refuse NODES NODES   drops packets or rejects connections, from the first nodes to the second
@@ -39,6 +40,7 @@ import (
 //	retire NODES              keeps the nodes from starting again
 //	move NODES MACHINE        renames the machine of nodes that do not run, as a reboot or a scheduler does
 //	shrink NODES              halves the maxmemory of nodes that do not run
+//	timeout NODES 5s          sets the --node-timeout of the nodes' next processes
 //	failover NODE; rebalance  run the commands of cachectl
 //	mend                      ends all faults, and starts all nodes that are needed or not retired
 //	lead NODE                 changes the leader, if the node can win
@@ -56,12 +58,14 @@ import (
 //	converges     replicas, shares and voters return, and then nothing moves
 //	apart         no slot has copies on one machine that could be on two
 //	unmoved       no slot has got a copy on another node
+//	stored 1s-5s  the map has that range of node timeouts, or "none"
 //	intact        no slot has lost its keys
 //	kept          every slot still has a complete copy, possibly out of sync
 type faultSim struct {
 	*sim
 	filled []uint16 // the slots that had keys at the start
 	first  *ring.Map
+	newest int // the protocol level of nodes that are not old
 }
 
 // runFaults runs a schedule to its end, and reports each invariant that it violates.
@@ -99,7 +103,14 @@ func newFaultSim(args []string) (*faultSim, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &faultSim{sim: base, filled: slices.Collect(ring.EverySlot().All())}
+	s := &faultSim{sim: base, filled: slices.Collect(ring.EverySlot().All()), newest: simLevel}
+	if timeout, _ := time.ParseDuration(options["timeout"]); timeout != 0 {
+		s.newest, s.NodeTimeout = feature.MixedTimeouts, timeout
+		for _, n := range s.nodes {
+			n.setTimeout(timeout)
+			n.former = timeout
+		}
+	}
 	s.unattended, s.policy, s.gossip, s.replicaTimeout = true, options["policy"], 3*time.Second, s.NodeTimeout*3/4
 	s.ReplicasFlag, s.MinSpreadSlots, s.Wall = replicas, MinSpreadSlots, 1e6
 	s.LostSlotsAuto, s.auto.Mode = true, AutoReturned
@@ -115,7 +126,7 @@ func newFaultSim(args []string) (*faultSim, error) {
 		s.Flags = map[string]string{AppendOnlySetting: "yes"}
 	}
 	for i, n := range s.sorted() {
-		s.Voters[n.id], n.level, n.limit = i < voterCount(len(specs)), simLevel, s.memoryLimit
+		s.Voters[n.id], n.level, n.limit = i < voterCount(len(specs)), s.newest, s.memoryLimit
 	}
 	for i, machine := range options["machines"] {
 		s.sorted()[i].machine = string(machine)
@@ -163,7 +174,7 @@ func (s *faultSim) named(names string) (nodes []*simNode) {
 func (s *faultSim) pass(d time.Duration) error {
 	for end := s.Now + d; s.Now < end; {
 		s.Wall += simStep.Milliseconds()
-		s.Level = simLevel
+		s.Level = s.newest
 		for _, n := range s.nodes {
 			s.Level = min(s.Level, n.level)
 		}
@@ -175,7 +186,7 @@ func (s *faultSim) pass(d time.Duration) error {
 		if err := s.advanceStep(); err != nil {
 			return err
 		}
-		s.violated(invWrites, errors.Join(s.checkLeases(), s.checkServed()))
+		s.violated(invWrites, errors.Join(s.checkLeases(), s.checkCovered(), s.checkServed()))
 	}
 	return nil
 }
@@ -255,6 +266,12 @@ func (s *faultSim) do(command string, args []string) error {
 				n.machine = args[1]
 			}
 		}
+	case "timeout":
+		for _, n := range s.named(args[0]) {
+			n.flag = d
+		}
+	case "stored":
+		s.violated(invConverges, s.checkStoredTimeouts(args[0]))
 	case "apart":
 		s.violated(invConverges, s.checkApart())
 	case "rebalance":
@@ -298,7 +315,7 @@ func (s *faultSim) doNodes(command string, nodes []*simNode) (err error) {
 	for _, n := range nodes {
 		switch command {
 		case "upgrade":
-			n.level = simLevel
+			n.level = s.newest
 			fallthrough
 		case "start":
 			if !n.runs && !n.retired {

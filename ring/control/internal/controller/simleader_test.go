@@ -75,8 +75,13 @@ func (s *sim) quorum(match func(*simNode) bool) bool {
 
 // grant records n's lease request, and fills in the reply.
 func (s *sim) grant(n *simNode, q *simRequest) {
+	if n.timeout != s.leader.timeout && !MayMixTimeouts(s.Map, s.Level) {
+		q.m, q.view = n.m, n.view // refused
+		return
+	}
 	says := s.Map.Nodes[s.Map.IndexOf(n.id)]
 	q.granted = says.Incarnation == n.inc && !slices.Contains(s.fenced, n.id) && !s.stuck
+	q.granted = q.granted && CoversLease(s.Map, s.Level, s.adoptTimeouts(), s.leader.timeout, n.timeout)
 	says.Incarnation, says.Addr = n.inc, cmp.Or(n.addr, says.Addr)
 	l := s.Nodes[n.id]
 	if l.Advertised == nil || l.Advertised.Incarnation != n.inc {
@@ -86,11 +91,11 @@ func (s *sim) grant(n *simNode, q *simRequest) {
 		s.active = s.Now
 	}
 	l.LastRequest, l.Advertised, l.Report, l.Unreachable = s.Now, &says, q.report, false
-	if !q.report.Leaving {
+	if l.Timeout = n.timeout; !q.report.Leaving {
 		l.ExitApproved = 0
 	}
 	if q.granted {
-		l.GrantedUntil = s.Now + LeaseDuration(s.NodeTimeout)
+		l.GrantedUntil = s.Now + s.leaseOf(n)
 	}
 	s.Nodes[n.id], n.renewed = l, s.Now
 	q.m, q.view = s.Map, s.view
@@ -99,6 +104,7 @@ func (s *sim) grant(n *simNode, q *simRequest) {
 
 // control runs the controller once, as leadership.step does.
 func (s *sim) control() error {
+	s.adoptTimeouts()
 	for id, l := range s.Nodes {
 		n := s.nodes[id]
 		l.GossipDead = s.Now-n.seen > s.gossip

@@ -11,6 +11,7 @@ import (
 // simNode is a process, and the machine that it runs on.
 type simNode struct {
 	simDisk
+	simTimeouts
 	id           ring.NodeID
 	inc          uint64
 	runs         bool // the process exists
@@ -59,6 +60,9 @@ func (x *simNode) on() bool { return x.runs && !x.stopped && !x.partitioned }
 
 func (x *simNode) start(m *ring.Map) {
 	x.inc++
+	if x.flag != 0 {
+		x.setTimeout(x.flag)
+	}
 	x.runs, x.stopped, x.leaving, x.demoted, x.exitAt, x.m, x.lease = true, false, false, false, 0, m, 0
 	x.view, x.request, x.applied, x.waits = View{}, nil, nil, map[uint16]time.Duration{}
 	x.data, x.keyed, x.heldAt = make([]int, ring.Slots), nil, map[uint16]uint64{}
@@ -162,7 +166,7 @@ func (s *sim) deliver(n *simNode) {
 		return
 	}
 	if q.granted {
-		n.lease = q.sent + LeaseDuration(s.NodeTimeout)
+		n.lease = q.sent + s.leaseOf(n)
 		n.claims = q.report.Synced // the report is acknowledged, so earlier ones no longer apply
 	}
 	n.m, n.view, n.request = q.m, q.view, nil

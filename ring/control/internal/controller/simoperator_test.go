@@ -18,10 +18,11 @@ func (s *faultSim) join(node ring.NodeID, like *simNode) error {
 	}
 	member := *s.Map.Node(s.Map.IndexOf(like.id))
 	member.ID, member.Addr, member.Bus, member.Draining = node, "host-"+name(node)+":7000", "host-"+name(node)+":17000", false
-	n := &simNode{id: node, every: 2, level: simLevel, limit: s.memoryLimit, renewed: s.Now, machine: like.machine}
+	n := &simNode{id: node, every: 2, level: s.newest, limit: s.memoryLimit, renewed: s.Now, machine: like.machine}
 	n.inc = uint64(s.Wall) << RandomBits
 	member.Incarnation = n.inc + 1
-	if err := s.commit(ring.AddNode{Node: member}); err != nil {
+	n.flag, s.Nodes[node] = like.flag, Liveness{Timeout: like.flag}
+	if err := s.commit(append(ReconcileTimeouts(&s.State), ring.AddNode{Node: member})...); err != nil {
 		return err
 	}
 	n.start(s.Map)

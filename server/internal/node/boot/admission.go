@@ -38,8 +38,8 @@ func awaitOwnName(ctx context.Context, log *slog.Logger, addr string) bool {
 	}
 }
 
-// awaitOthers returns when this node may open its bus port. A node whose --node-timeout or secret differs from that of
-// the running nodes waits until they have ended. If it became the leader, they could not rejoin with their data.
+// awaitOthers returns when this node may open its bus port. A node whose secret or --node-timeout the running nodes do
+// not accept waits until they do, or have ended. If it became the leader, they could not rejoin with their data.
 func awaitOthers(ctx context.Context, log *slog.Logger, dir *control.Dir, id bus.Identity, cfg *config.Config) error {
 	for logged := false; ; logged = true {
 		err := dir.CheckDuplicate(ctx, id, cfg.Join, cfg.NodeTimeout.Std())
@@ -48,7 +48,7 @@ func awaitOthers(ctx context.Context, log *slog.Logger, dir *control.Dir, id bus
 			return err
 		case logged:
 		case errors.Is(err, control.ErrNodeTimeout):
-			log.Error("waiting until the nodes with another --node-timeout have stopped; if the change is unintended, restart this node with their value", "err", err)
+			log.Error("waiting until the nodes with another --node-timeout accept a new value or have stopped; restart this node with their value, and change it after the upgrade", "err", err)
 		default:
 			log.Error("waiting until the nodes with another cluster secret, password or CA have changed it or stopped; if the change is unintended, restart this node with their value", "err", err)
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/internal/nodetimeout"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -81,9 +82,12 @@ func (b *Broker) Warming() bool {
 
 func (b *Broker) monitor() {
 	var next <-chan time.Time
+	var interval time.Duration
 	for tick := false; ; {
-		if b.checkPeers(tick) && next == nil {
-			next = time.After(b.opt.NodeTimeout / ticksInTimeout)
+		// Peers count each other's heartbeats in ticks, so all tick alike.
+		every := nodetimeout.Shortest(b.opt.Map(), b.opt.NodeTimeout) / ticksInTimeout
+		if b.checkPeers(tick) && (next == nil || every < interval) {
+			next, interval = time.After(every), every
 		}
 		select {
 		case <-b.opt.Context.Done():

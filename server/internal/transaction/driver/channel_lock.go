@@ -108,7 +108,7 @@ func (w *channelLock) Reply() (reply []byte, undo bool) { return nil, true }
 func (d *Driver) withdrawChannelLocks(now time.Duration) {
 	for _, b := range d.requests {
 		_, isLock := b.work.(*channelLock)
-		if isLock && now-b.since > d.opt.NodeTimeout/channelLockDivisor && d.txn.Withdraw(b.id) {
+		if isLock && now-b.since > d.timeout()/channelLockDivisor && d.txn.Withdraw(b.id) {
 			d.complete(b.id, nil, false)
 		}
 	}

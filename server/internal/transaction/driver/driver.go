@@ -72,6 +72,8 @@ type Driver struct {
 	bypass  bypass
 	arrived atomic.Int64 // bytes of peer messages that are incomplete, queued or in the running round
 	active  atomic.Bool  // the last round has left slots locked
+	// shortestTimeout is the shortest node timeout in the adopted map, or 0 before the first.
+	shortestTimeout atomic.Int64
 
 	driver
 }
@@ -174,7 +176,7 @@ func (d *Driver) runRound(w *round) {
 	if d.opt.Level() >= feature.Transactions {
 		d.txn.Enable()
 	}
-	if d.tick = d.runner.loop == nil && now >= d.ticked+d.opt.NodeTimeout/tickDivisor; d.tick {
+	if d.tick = d.runner.loop == nil && now >= d.ticked+d.timeout()/tickDivisor; d.tick {
 		d.ticked = now
 		d.txn.Tick(d.protocolTime(now))
 		d.advanceLow()

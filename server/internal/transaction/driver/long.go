@@ -77,7 +77,7 @@ func (d *Driver) withHeartbeat(run func()) {
 	}
 	w := &d.long
 	w.mu.Lock()
-	if every := d.opt.NodeTimeout / heartbeatDivisor; w.timer == nil {
+	if every := d.timeout() / heartbeatDivisor; w.timer == nil {
 		w.timer = time.AfterFunc(every, d.stillRunning)
 	} else {
 		w.timer.Reset(every)
@@ -99,7 +99,7 @@ func (d *Driver) stillRunning() {
 	defer w.mu.Unlock()
 	if w.mu.runs && d.opt.Context.Err() == nil {
 		d.sendHeartbeat(clock.Mono())
-		w.timer.Reset(d.opt.NodeTimeout / heartbeatDivisor)
+		w.timer.Reset(d.timeout() / heartbeatDivisor)
 	}
 }
 
@@ -131,15 +131,15 @@ func (d *Driver) sendKeepalives(now time.Duration) bool {
 // recordLongRead records progress on a long message that began to arrive at began. Any goroutine may call it.
 func (d *Driver) recordLongRead(began, now time.Duration) {
 	d.long.lastLongRead.Store(int64(now))
-	if now-began >= d.opt.NodeTimeout/heartbeatDivisor {
+	if now-began >= d.timeout()/heartbeatDivisor {
 		d.long.lastSlowRead.Store(int64(now))
 	}
 }
 
 // protocolTime advances the protocol's clock for a tick at now, and returns it.
 func (d *Driver) protocolTime(now time.Duration) time.Duration {
-	w, every := &d.long, d.opt.NodeTimeout/heartbeatDivisor
-	passed := min(now-w.real, d.opt.NodeTimeout/maxStepDivisor)
+	w, every := &d.long, d.timeout()/heartbeatDivisor
+	passed := min(now-w.real, d.timeout()/maxStepDivisor)
 	lately := func(at int64) bool { return at != 0 && now-time.Duration(at) < 2*every }
 	switch {
 	case lately(w.lastSlowRead.Load()):

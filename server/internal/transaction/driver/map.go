@@ -1,11 +1,14 @@
 package driver
 
 import (
+	"cmp"
 	"iter"
 	"math/rand/v2"
+	"time"
 
 	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/internal/feature"
+	"github.com/ringcache/ringcache/internal/nodetimeout"
 	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/ring"
 )
@@ -29,6 +32,11 @@ func (d *Driver) init() {
 
 // Primary returns the node index of a slot's primary in the driver's map. It may be called only during a round.
 func (d *Driver) Primary(slot uint16) int { return int(d.m.Slots[slot].Primary) }
+
+// timeout returns the protocol's node timeout. All nodes use the shortest, so that keepalives suit every peer.
+func (d *Driver) timeout() time.Duration {
+	return cmp.Or(time.Duration(d.shortestTimeout.Load()), d.opt.NodeTimeout)
+}
 
 // dropLostSlots is the driver's side of [Driver.BeforeMap].
 func (d *Driver) dropLostSlots(m *ring.Map) {
@@ -134,6 +142,8 @@ func (d *Driver) mayServe() bool {
 func (d *Driver) adopt() {
 	m := d.m
 	d.adopted = m
+	d.shortestTimeout.Store(int64(nodetimeout.Shortest(m, d.opt.NodeTimeout)))
+	d.txn.SetNodeTimeout(d.timeout())
 	d.txn.SetMap(m)
 	self := m.IndexOf(d.opt.Self)
 	for slot := range uint16(ring.Slots) {
@@ -165,7 +175,7 @@ func (d *Driver) finishPromotions() {
 		}
 		d.sendBackEarly()
 	}
-	if now := clock.Mono(); behind && now-d.LastActivity() >= d.opt.NodeTimeout/heartbeatDivisor {
+	if now := clock.Mono(); behind && now-d.LastActivity() >= d.timeout()/heartbeatDivisor {
 		d.sendHeartbeat(now)
 	}
 }

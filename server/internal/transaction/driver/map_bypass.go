@@ -82,7 +82,7 @@ func (d *Driver) callOrBypass(fn func(), pass func() bool) {
 			close(done)
 		})
 	})
-	ticker := time.NewTicker(d.opt.NodeTimeout / tickDivisor)
+	ticker := time.NewTicker(d.timeout() / tickDivisor)
 	defer ticker.Stop()
 	for {
 		select {

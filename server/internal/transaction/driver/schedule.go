@@ -180,7 +180,7 @@ const tickDivisor = 16
 
 // drive is the driver's goroutine.
 func (d *Driver) drive() {
-	timer := time.NewTimer(d.opt.NodeTimeout / tickDivisor)
+	timer := time.NewTimer(d.timeout() / tickDivisor)
 	defer timer.Stop()
 	defer d.abandonSteps()
 	for r, armed := &d.runner, true; ; {
@@ -209,7 +209,7 @@ func (d *Driver) drive() {
 
 // untilTick returns the time until the next tick. Without a lease there are none, and it returns a full interval.
 func (d *Driver) untilTick() time.Duration {
-	tick := d.opt.NodeTimeout / tickDivisor
+	tick := d.timeout() / tickDivisor
 	if left := d.ticked + tick - clock.Mono(); left > 0 {
 		return left
 	}

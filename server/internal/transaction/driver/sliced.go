@@ -47,7 +47,7 @@ func (s *txnStore) runSlice(step *slicedStep, slot uint16) (finished bool) {
 		return true
 	}
 	s.paused[slot] = step
-	if now := clock.Mono(); now-step.heartbeatAt >= d.opt.NodeTimeout/heartbeatDivisor {
+	if now := clock.Mono(); now-step.heartbeatAt >= d.timeout()/heartbeatDivisor {
 		step.heartbeatAt = now
 		d.sendHeartbeat(now)
 	}

@@ -401,10 +401,11 @@ func (pl *Plane) Resign(ctx context.Context) bool {
 	if c == nil || c.State() != raft.Leader || len(pl.Map().Nodes) < 2 || ctx.Err() != nil {
 		return false
 	}
-	if pl.isOvertaken(c, c.CurrentTerm()) {
+	term := c.CurrentTerm()
+	if pl.isOvertaken(c, term) {
 		return false
 	}
-	if err := c.transferLeadership(ctx); err != nil {
+	if err := pl.transferUnlessOvertaken(ctx, c, term); err != nil {
 		pl.log.Debug("could not transfer leadership", "err", err)
 		return false
 	}
@@ -412,7 +413,7 @@ func (pl *Plane) Resign(ctx context.Context) bool {
 	defer cancel()
 	tick := time.NewTicker(resignEvery)
 	defer tick.Stop()
-	for c.State() == raft.Leader || pl.View().Leader == pl.Self() {
+	for c.State() == raft.Leader && !pl.isOvertaken(c, term) || pl.View().Leader == pl.Self() {
 		select {
 		case <-ctx.Done():
 			return false

@@ -114,3 +114,20 @@ func TestCurrentTermIsNotSavedAgain(t *testing.T) {
 		}
 	})
 }
+
+// TestResignEndsWhenOvertaken stops a leader whose disk has just begun to hang, before the others have replaced it.
+func TestResignEndsWhenOvertaken(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
+		c := formOnBadDisks(t, 3)
+		old := leading(c.nodes...)
+		heal, stop := c.hang(old), commitInLoop(old)
+		defer stop()
+		defer heal()
+		<-time.After(testTimeout / 4)
+		ctx, cancel := context.WithTimeout(t.Context(), 10*testTimeout)
+		defer cancel()
+		if replaced := old.node.Resign(ctx); !replaced || ctx.Err() != nil {
+			t.Errorf("Resign returns %v, and its context has the error %v", replaced, ctx.Err())
+		}
+	})
+}

@@ -71,6 +71,23 @@ func (pl *Plane) isOvertaken(c *consensus, term uint64) bool {
 	return pl.View().Term > term || c.trans.sawLaterTerm(term)
 }
 
+// transferUnlessOvertaken transfers leadership. Raft does not answer while it is blocked on the disk, so the wait also
+// ends when the others have moved on to a later term.
+func (pl *Plane) transferUnlessOvertaken(ctx context.Context, c *consensus, term uint64) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	done := make(chan error, 1)
+	go func() { done <- c.transferLeadership(ctx) }()
+	for !pl.isOvertaken(c, term) {
+		select {
+		case err := <-done:
+			return err
+		case <-time.After(resignEvery):
+		}
+	}
+	return nil
+}
+
 // replaceable reports whether a quorum of the other voters can write in half the time that this leader's disk has
 // stalled. They must prove it, because shared storage stalls for all at once, and an idle voter has not noticed yet.
 func (pl *Plane) replaceable(ctx context.Context, c *consensus) bool {

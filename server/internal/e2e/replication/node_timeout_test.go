@@ -117,3 +117,28 @@ func TestVirtualRollingChangeOfNodeTimeout(t *testing.T) {
 		x.Want(fmt.Sprintf(":%d|", keys), exists)
 	})
 }
+
+// A publisher drops a silent subscriber's node after twice its own timeout, so that node must keep the same pace.
+func TestVirtualSubscriberWithLongerNodeTimeout(t *testing.T) {
+	testenv.CheckOnly(t, "it boots whole nodes")
+	boottest.Run(t, 2, boottest.Settings{"appendonly": "no", "node-timeout": "1s"}, func(c *boottest.Cluster) {
+		short, long := c.Nodes[0], c.Nodes[1]
+		long.ShutDown()
+		long.Settings["node-timeout"] = "30s"
+		long.Start()
+		c.AwaitHealthy()
+		channel := c.KeyOn("channel", short)
+		subscriber, err := long.Dial()
+		c.Must(err)
+		defer subscriber.Conn.Close()
+		_, err = boottest.Exchange(subscriber, "SUBSCRIBE "+channel)
+		c.Must(err)
+		for range 4 {
+			boottest.Pause(3 * time.Second)
+			short.Want(":1|", "PUBLISH "+channel+" message")
+		}
+		if c.Logged("dropping messages") {
+			c.T.Error("the subscriber's node was dropped")
+		}
+	})
+}

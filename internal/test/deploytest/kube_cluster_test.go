@@ -122,12 +122,13 @@ func newKubeNamespace(t *testing.T, kubeconfig string) *kubeNamespace {
 	return n
 }
 
-// remove does not wait for graceful shutdowns, which a failed scenario may have blocked.
+// remove does not wait for graceful shutdowns, which a failed scenario may have blocked. It deletes the pods first,
+// because the namespace controller pauses for half the grace period of any pod that it finds.
 func (n *kubeNamespace) remove() {
 	n.sh(`kubectl delete clusterrole,clusterrolebinding "ringcache:$1:ringcache" --ignore-not-found 2>&1
-		kubectl delete namespace "$1" --wait=false 2>&1`, n.name)
-	n.sh(`kubectl delete pods --all --namespace "$1" --grace-period=1 --wait=false || true # the namespace may be gone
-		kubectl wait --for=delete "namespace/$1" --timeout=5m`, n.name)
+		kubectl delete statefulsets --all --namespace "$1" --cascade=orphan --timeout=5m 2>&1
+		kubectl delete pods --all --namespace "$1" --grace-period=1 --timeout=5m 2>&1
+		kubectl delete namespace "$1" --timeout=5m 2>&1`, n.name)
 }
 
 // startProxy lets the test poll and watch without a new process for each request, and without a client library.

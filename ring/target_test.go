@@ -183,7 +183,7 @@ func TestSuccessors(t *testing.T) {
 	}
 }
 
-// fewestMovesFragment reports whether the balanced map with the fewest moves has so many ranges that Target merges some.
+// fewestMovesFragment reports whether the fewest moves would leave so many ranges that Target merges some.
 func fewestMovesFragment(t *testing.T, m *Map, goal Goal) bool {
 	t.Helper()
 	first := must(newTarget(m, goal))(t)

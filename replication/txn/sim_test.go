@@ -373,7 +373,7 @@ func TestSimulation(t *testing.T) {
 	}
 }
 
-// With these seeds, a group holds a duplicate of an answered request until the slots with its record have lost their data.
+// With these seeds, a duplicate waits in a group until the slots with its record have lost their data.
 func TestDuplicateOutlivesItsRecord(t *testing.T) {
 	simulate(t, 84, 6000)
 	simulate(t, 1992844899356789466, 6000)

@@ -44,8 +44,9 @@ func TestStopDuringAdmissionLosesNothing(t *testing.T) {
 				t.Error("the node may serve without a journal")
 			}
 		})
-		for m.Journal().State() != journal.Starting {
-			time.Sleep(time.Millisecond)
+		synctest.Wait()
+		if state := m.Journal().State(); state != journal.Starting {
+			t.Errorf("the journal's state is %v", state)
 		}
 		closeNode()
 		running.Wait()

@@ -111,7 +111,7 @@ func (h *Holder) acquireFree(n int, need Need) bool {
 	if need&Growing == 0 {
 		h.begun = true
 	}
-	lp.publish()
+	lp.Publish()
 	if l.waiting.Load() > 0 {
 		return false
 	}
@@ -135,7 +135,7 @@ func (h *Holder) Cancel() {
 		l.mu.Lock()
 		l.withdraw(h)
 		l.mu.Unlock()
-		h.loop.publish()
+		h.loop.Publish()
 	}
 }
 

@@ -89,7 +89,7 @@ func (h *Holder) Set(u Usage) {
 	repaid := h.overdraws && !l.keepsOverdraft(h)
 	l.mu.Unlock()
 	if h.overdraws = h.overdraws && !repaid; repaid {
-		lp.publish()
+		lp.Publish()
 	} else {
 		lp.publishIfDue()
 	}

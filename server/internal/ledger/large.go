@@ -108,7 +108,7 @@ func (lp *Loop) Check(n int) Verdict {
 	}
 	l := lp.ledger
 	m := l.marks.Load()
-	lp.publish()
+	lp.Publish()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	// The request must not wait for this node's own, which may be waiting for the sender's memory in turn.
@@ -135,7 +135,7 @@ func (lp *Loop) TakesReply(n int) (fits, displaces bool) {
 	if int64(n) <= m.largest() {
 		return true, false
 	}
-	lp.publish()
+	lp.Publish()
 	fits = m.canEverTake(lp.ledger.committed() + int64(n))
 	return fits, fits
 }

@@ -61,7 +61,7 @@ func (lp *Loop) EndBatch() {
 		lp.drift += abs(n - lp.published[a])
 	}
 	if lp.drift >= publishAtEnd || lp.drift > 0 && sum == 0 {
-		lp.publish()
+		lp.Publish()
 	}
 }
 
@@ -78,7 +78,7 @@ func (lp *Loop) add(a Account, n int) {
 
 func (lp *Loop) publishIfDue() {
 	if lp.drift >= publishBytes {
-		lp.publish()
+		lp.Publish()
 	}
 }
 
@@ -95,7 +95,8 @@ func (lp *Loop) Set(c *Charge, a Account, n int) {
 	}
 }
 
-func (lp *Loop) publish() {
+// Publish shows the loop's exact charges to the others, who otherwise see them up to publishAtEnd bytes off.
+func (lp *Loop) Publish() {
 	l := lp.ledger
 	for a, n := range lp.bytes {
 		if n != lp.published[a] {

@@ -34,13 +34,17 @@ func holdLongValue(t *testing.T, through, primary *nodetest.Node, key string) *n
 	c.Send(nodetest.Encode("SET", key, longValue("n"), "GET"))
 	nodetest.WaitForHeld(t, primary, 1, 0)
 	var held router.HoldStats
-	nodetest.OnLoop(t, primary.Loops[0], func() { held = primary.Loops[0].Router.HoldStats() })
+	l := primary.Loops[0]
+	nodetest.OnLoop(t, l, func() {
+		held = l.Router.HoldStats()
+		l.Requests.Memory.Publish() // the last read may have changed the charge too little to show
+	})
 	if n := primary.Keyspace.StagedValues(); n != 1 || through != primary && held.Bytes < 5<<20 {
 		t.Fatalf("%d values are staged, and %d bytes count as held", n, held.Bytes)
 	}
-	nodetest.WaitFor(t, "the client to be charged", func() bool {
-		return through != primary || primary.Ledger.Stats().Bytes[ledger.Requests] >= 5<<20
-	})
+	if charged := primary.Ledger.Stats().Bytes[ledger.Requests]; through == primary && charged < 5<<20 {
+		t.Fatalf("the client is charged %d bytes", charged)
+	}
 	return c
 }
 

@@ -74,13 +74,13 @@ func (mgr *Manager) traitsOf(row *command.Row, args [][]byte, f order.Footprint)
 	crossNode := mgr.spansNodes(f.Slots)
 	t.Locks = crossNode || len(f.Slots) > 1 && mgr.exec.NeedsTransaction(row, args, f.Slots)
 	multiCall := row.RunsScript() || row.IsTransaction()
-	awaitsReplicas := row.Has(command.Write) && mgr.followsReplication()
+	awaitsAcks := row.Has(command.Write) && mgr.awaitsDurability()
 	switch {
 	case t.Locks && multiCall && f.Kind != order.Undeclared:
 		t.Path = order.Txn
 	case t.Locks:
 		t.Path = order.Undeclared
-	case mgr.view.Local(f.Slots[0]) && !awaitsReplicas:
+	case mgr.view.Local(f.Slots[0]) && !awaitsAcks:
 		t.Path = order.Local
 	case mayBeOffloaded(row, args):
 		t.Path = order.Undeclared
@@ -176,7 +176,7 @@ func (b *backlog) minStalls() int {
 		return minStallsDistant
 	case b.batch.refusedEpoch == mgr.view.Map.Epoch && b.Entries()[0].Kind != order.Publish:
 		return 0
-	case roundTrip == 0 && mgr.followsReplication(): // the entries stall for replicas, whose distance is unknown
+	case roundTrip == 0 && mgr.awaitsDurability(): // the entries stall for replicas or a disk, whose latency is unknown
 		return minStallsDistant
 	case int(mgr.shared.backlogs.Load()) > max(fewBacklogs, int(roundTrip/busyPerBacklog)):
 		return 0

@@ -207,7 +207,7 @@ func (s *Session) tryOneKey(row *command.Row, args [][]byte, raw []byte, slot ui
 		if zeroCopy && s.preSend(row, args, raw, slot) {
 			return delay{}
 		}
-		if kind == order.Strict && row.Has(command.Write) && mgr.followsReplication() { // it needs a pending reply
+		if kind == order.Strict && row.Has(command.Write) && mgr.awaitsDurability() { // it needs a pending reply
 			return s.dispatchOneKey(row, args, raw, kind)
 		}
 		b := s.out.begin()

@@ -43,11 +43,14 @@ func (mgr *Manager) kindOf(row *command.Row, args [][]byte) order.Kind {
 	return order.Read
 }
 
-// followsReplication reports whether a write that has run on this node delays its client's commands on other slots
-// until the replicas have it. Otherwise a failover could lose that write, and keep a later one.
-func (mgr *Manager) followsReplication() bool {
-	set := mgr.view.Settings
-	return set.StrictOrder && !set.AcksPrimary && !mgr.view.NoReplicas
+// awaitsDurability reports whether a write that has run on this node delays its client's commands on other slots until
+// the replicas and the journal have it. Otherwise a crash could lose that write, and keep a later one.
+func (mgr *Manager) awaitsDurability() bool {
+	v := mgr.view
+	if !v.Settings.StrictOrder || v.Settings.AcksPrimary {
+		return false
+	}
+	return len(v.Map.Nodes) > 1 && !v.RepliesAtOnce() // a single node's journal keeps the order by itself
 }
 
 // unanswered reports whether pos is a pending reply that has not arrived, or waits for replicas.
@@ -175,7 +178,7 @@ func (s *Session) route(r *request.Request, kind order.Kind) (_ order.Footprint,
 	mayRunLater := inParts || r.Serial || row.Has(command.Blocking)
 	directWrite := row.Has(command.Write) && !mayRunLater
 	runsAtOnce := compound || directWrite || kind == order.Undeclared
-	ranHere := !r.Sent && runsAtOnce && !s.mgr.followsReplication()
+	ranHere := !r.Sent && runsAtOnce && !s.mgr.awaitsDurability()
 	took := order.Footprint{Kind: order.Undeclared}
 	switch {
 	case !s.out.unanswered(r.Tag), ranHere: // at most the reply still waits

@@ -155,6 +155,24 @@ func TestVirtualStrictOrder(t *testing.T) {
 	})
 }
 
+// TestVirtualStrictOrderWithoutReplicas cuts the power of the client's node before its journal has the data.
+func TestVirtualStrictOrderWithoutReplicas(t *testing.T) {
+	testenv.CheckOnly(t, "it boots whole nodes")
+	boottest.RunWithRTT(t, zoneRTT, 3, boottest.Settings{"appendfsync": "always", "replicas": "0", "strict-order": "yes"}, func(c *boottest.Cluster) {
+		c.SpreadSlots()
+		via, other := c.Nodes[0], c.Nodes[1]
+		data, ready := c.KeyOn("data", via), c.KeyOn("ready", other)
+		via.Disk.SetSyncTime(linkStall)
+		done := via.Background("SET "+data+" 1", "SET "+ready+" 1")
+		boottest.Pause(linkStall / 2)
+		boottest.CutPower(via)
+		<-done
+		via.Start()
+		c.AwaitHealthy()
+		other.Want(absent, "GET "+ready)
+	})
+}
+
 // TestStrictOrderOfKeylessCommands checks that they wait for a forwarded write too.
 func TestStrictOrderOfKeylessCommands(t *testing.T) {
 	settings := nodetest.DefaultSettings()

@@ -49,6 +49,19 @@ func TestMixedTimeoutsAreSteady(t *testing.T) {
 	}
 }
 
+// TestHeartbeatsFollowShortestTimeout has only one short follower, because each renewal could trigger a heartbeat.
+func TestHeartbeatsFollowShortestTimeout(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
+		nodes := formWithTimeouts(t, 20*testTimeout, 20*testTimeout, testTimeout)
+		follower := nodes[2].node.cons.Load()
+		for began := Mono(); Mono()-began < 5*testTimeout; <-time.After(testTimeout / 100) {
+			if silence := time.Since(follower.LastContact()); silence > heartbeatTimeout(testTimeout)/2 {
+				t.Fatalf("the leader is silent for %v, so one late heartbeat would start an election", silence)
+			}
+		}
+	})
+}
+
 // TestShortLeaderWaitsForLongLeases elects the first node with a shorter timeout, before any leader has heard of it.
 func TestShortLeaderWaitsForLongLeases(t *testing.T) {
 	runVirtual(t, func(t *testing.T) {

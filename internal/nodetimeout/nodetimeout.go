@@ -74,5 +74,5 @@ func Known(m *ring.Map, own, former time.Duration) Range {
 	return r.With(own)
 }
 
-// Shortest returns the timeout that sets the pace of heartbeats for a node with the timeout own.
-func Shortest(m *ring.Map, own time.Duration) time.Duration { return Known(m, own, 0).Shortest }
+// InCluster returns the timeouts of all lease holders, for a node that has a lease with the timeout own.
+func InCluster(m *ring.Map, own time.Duration) Range { return Known(m, own, 0) }

@@ -2,6 +2,7 @@ package replication
 
 import (
 	"fmt"
+	"io"
 	"strconv"
 	"strings"
 	"sync"
@@ -82,10 +83,7 @@ func TestVirtualRollingChangeOfNodeTimeout(t *testing.T) {
 			k := &counter{key: c.KeyOn("counter", n)}
 			stop := count(c, []*counter{k})
 			boottest.Pause(time.Second)
-			for _, other := range c.Others(n) {
-				c.Links.Cut(n, other, lasts)
-				c.Links.Cut(other, n, lasts)
-			}
+			isolate(n, lasts)
 			boottest.Pause(time.Second)
 			before := k.acked.Load()
 			if boottest.Pause(lasts - 2*time.Second); k.acked.Load() == before {
@@ -118,8 +116,25 @@ func TestVirtualRollingChangeOfNodeTimeout(t *testing.T) {
 	})
 }
 
-// A publisher drops a silent subscriber's node after twice its own timeout, so that node must keep the same pace.
-func TestVirtualSubscriberWithLongerNodeTimeout(t *testing.T) {
+// isolate partitions a node from all others.
+func isolate(n *boottest.Node, lasts time.Duration) {
+	for _, other := range n.Cluster.Others(n) {
+		n.Cluster.Links.Cut(n, other, lasts)
+		n.Cluster.Links.Cut(other, n, lasts)
+	}
+}
+
+func subscribe(n *boottest.Node, channel string) io.Closer {
+	subscriber, err := n.Dial()
+	n.Cluster.Must(err)
+	_, err = boottest.Exchange(subscriber, "SUBSCRIBE "+channel)
+	n.Cluster.Must(err)
+	return subscriber.Conn
+}
+
+// A node with a longer timeout must send heartbeats at its peers' pace. It keeps its lease through a short partition,
+// and so does not notice what it has missed: its peers must wait for it.
+func TestVirtualPeersWaitForLongerNodeTimeout(t *testing.T) {
 	testenv.CheckOnly(t, "it boots whole nodes")
 	boottest.Run(t, 2, boottest.Settings{"appendonly": "no", "node-timeout": "1s"}, func(c *boottest.Cluster) {
 		short, long := c.Nodes[0], c.Nodes[1]
@@ -127,18 +142,31 @@ func TestVirtualSubscriberWithLongerNodeTimeout(t *testing.T) {
 		long.Settings["node-timeout"] = "30s"
 		long.Start()
 		c.AwaitHealthy()
-		channel := c.KeyOn("channel", short)
-		subscriber, err := long.Dial()
-		c.Must(err)
-		defer subscriber.Conn.Close()
-		_, err = boottest.Exchange(subscriber, "SUBSCRIBE "+channel)
-		c.Must(err)
+		c.SpreadSlots()
+		onShort, onLong := c.KeyOn("channel", short), c.KeyOn("channel", long)
+
+		defer subscribe(long, onShort).Close()
 		for range 4 {
 			boottest.Pause(3 * time.Second)
-			short.Want(":1|", "PUBLISH "+channel+" message")
+			short.Want(":1|", "PUBLISH "+onShort+" message")
+		}
+
+		const lasts = 7 * time.Second
+		healed := time.Now().Add(lasts)
+		isolate(long, lasts)
+		configured := short.Background("CONFIG SET notify-keyspace-events Ex")
+		defer subscribe(short, onLong).Close()
+		if early := time.Until(healed); early > 0 {
+			c.T.Errorf("a subscription is confirmed %v before the channel's primary can learn of it", early)
+			boottest.Pause(early)
+		}
+		long.Want(":1|", "PUBLISH "+onLong+" message")
+		short.Want(":1|", "PUBLISH "+onShort+" message")
+		if reply := <-configured; reply != "+OK|" {
+			c.T.Errorf("CONFIG SET replies %s", reply)
 		}
 		if c.Logged("dropping messages") {
-			c.T.Error("the subscriber's node was dropped")
+			c.T.Error("a subscriber's node was dropped")
 		}
 	})
 }

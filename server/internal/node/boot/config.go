@@ -14,6 +14,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/config"
 	"github.com/ringcache/ringcache/internal/feature"
+	"github.com/ringcache/ringcache/internal/nodetimeout"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/node"
@@ -30,7 +31,7 @@ type clusterConfig struct {
 	server func() *node.Server // nil only before there are clients
 }
 
-// shareTimeout bounds how long CONFIG SET waits for the cluster to agree, in addition to one node timeout.
+// shareTimeout bounds how long CONFIG SET waits for the cluster to agree, in addition to the longest node timeout.
 const shareTimeout = 5 * time.Second
 
 // Get implements CONFIG GET for one pattern.
@@ -80,7 +81,7 @@ func (c clusterConfig) set(pairs [][2]string, allNodes bool) (localOnly bool, er
 	if pairs, err = c.withSaveRules(pairs, now); err != nil {
 		return false, err
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), shareTimeout+time.Duration(now.NodeTimeout))
+	ctx, cancel := context.WithTimeout(context.Background(), shareTimeout+nodetimeout.InCluster(c.ctl.Map(), now.NodeTimeout.Std()).Longest)
 	defer cancel()
 	var own, wide [][2]string
 	overrides := map[string]string{}

@@ -18,7 +18,7 @@ const (
 	heartbeatTicks = 2                  // heartbeat interval of a node with subscriptions
 	downTicks      = 4                  // silence after which a node is dropped if the leader considers it down
 	redialTicks    = ticksInTimeout     // silence after which a source resumes its stream on a new connection
-	timeoutTicks   = 2 * ticksInTimeout // silence after which any node is dropped
+	timeoutTicks   = 2 * ticksInTimeout // silence after which any node is dropped; see peerState.dropTicks
 
 	// directWriteTicks is the silence after which other loops stop writing to a connection. Their messages would hide
 	// from the peer that the connection's loop is stalled.
@@ -34,6 +34,9 @@ type peerState struct {
 	lease       time.Duration       // latest known expiry of this node's lease
 	activeSince time.Duration       // when this node last started or regained its lease
 	ticks       int
+	// dropTicks is timeoutTicks, scaled to the longest node timeout. A node that hangs must lose its lease before it is
+	// dropped, or it would not know that it has missed subscriptions.
+	dropTicks int
 }
 
 // Start starts the monitor goroutine, which connects to the other nodes once all support the protocol.
@@ -85,7 +88,7 @@ func (b *Broker) monitor() {
 	var interval time.Duration
 	for tick := false; ; {
 		// Peers count each other's heartbeats in ticks, so all tick alike.
-		every := nodetimeout.Shortest(b.opt.Map(), b.opt.NodeTimeout) / ticksInTimeout
+		every := nodetimeout.InCluster(b.opt.Map(), b.opt.NodeTimeout).Shortest / ticksInTimeout
 		if b.checkPeers(tick) && (next == nil || every < interval) {
 			next, interval = time.After(every), every
 		}
@@ -141,7 +144,8 @@ func (b *Broker) applyMap() bool {
 	if m == b.mu.m {
 		return true
 	}
-	b.mu.m = m
+	timeouts := nodetimeout.InCluster(m, b.opt.NodeTimeout)
+	b.mu.m, b.mu.dropTicks = m, int(timeoutTicks*timeouts.Longest/timeouts.Shortest)
 	for id, s := range b.mu.sources {
 		if m.IndexOf(id) == ring.None {
 			s.ch.Close()
@@ -167,7 +171,7 @@ func (b *Broker) applyMap() bool {
 	}
 	if first {
 		b.awaitAll()
-	} else if clock.Mono()-b.mu.activeSince < b.opt.NodeTimeout*timeoutTicks/ticksInTimeout {
+	} else if clock.Mono()-b.mu.activeSince < timeouts.Longest*timeoutTicks/ticksInTimeout {
 		for _, s := range added { // this node's first map may have been stale
 			b.mu.awaited[s.id] = 0
 			b.warm.Store(false)
@@ -195,7 +199,7 @@ func (b *Broker) shouldAwait(id ring.NodeID, ticks int) bool {
 			return !l.synced
 		}
 	}
-	return ticks < timeoutTicks && !b.isGone(id)
+	return ticks < b.mu.dropTicks && !b.isGone(id)
 }
 
 // isGone reports whether a node has been removed, refuses connections or is down. The caller must hold b.mu.
@@ -206,7 +210,7 @@ func (b *Broker) isGone(id ring.NodeID) bool {
 
 // shouldDrop reports whether to drop a peer after the given ticks of silence. The caller must hold b.mu.
 func (b *Broker) shouldDrop(id ring.NodeID, connected bool, silentTicks int32) bool {
-	return silentTicks >= timeoutTicks || (!connected || silentTicks >= downTicks) && b.isGone(id)
+	return int(silentTicks) >= b.mu.dropTicks || (!connected || silentTicks >= downTicks) && b.isGone(id)
 }
 
 func (b *Broker) checkSource(s *source, tick bool) (busy bool) {

@@ -142,7 +142,7 @@ func (d *Driver) mayServe() bool {
 func (d *Driver) adopt() {
 	m := d.m
 	d.adopted = m
-	d.shortestTimeout.Store(int64(nodetimeout.Shortest(m, d.opt.NodeTimeout)))
+	d.shortestTimeout.Store(int64(nodetimeout.InCluster(m, d.opt.NodeTimeout).Shortest))
 	d.txn.SetNodeTimeout(d.timeout())
 	d.txn.SetMap(m)
 	self := m.IndexOf(d.opt.Self)

@@ -106,6 +106,9 @@ func chartObjects(r *chartRelease) {
 			t.Errorf("%s changed the credentials or the pod template", value)
 		}
 	}
+	r.sh("kubectl annotate statefulset ringcache ringcache/node-timeout=2s") // as an older chart does
+	r.wantFailure(r.upgradeCommand("nodeTimeout=9s"), "cannot change during this upgrade")
+	r.sh("kubectl annotate statefulset ringcache ringcache/node-timeout-")
 	r.wantFailure(r.upgradeCommand("tls.existingSecret=certs"), "tls-cluster=optional")
 	r.helm("nodeTimeout=9s", "antiAffinity=hard", "tolerations[0].operator=Exists", "imagePullSecrets[0].name=a", "podLabels.a=b", "podAnnotations.a=b",
 		"extraEnv[0].name=A", "service.annotations.a=b", "serviceAccount.annotations.a=b", "priorityClassName=a")

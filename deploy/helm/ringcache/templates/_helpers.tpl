@@ -214,6 +214,11 @@ No key is evicted. A full node rejects writes.
 {{- if and (dig "status" "replicas" 0 $live) (has "yes" $change) (has "no" $change) }}
   {{- fail "pods with and without TLS could not reach each other: first roll out settings.tls-cluster=optional" }}
 {{- end }}
+{{- /* Only charts up to 0.4.0 set this annotation. Their pods would not admit one with another timeout. */}}
+{{- $timeout := dig "metadata" "annotations" "ringcache/node-timeout" .Values.nodeTimeout $live }}
+{{- if and (dig "status" "replicas" 0 $live) (ne $timeout .Values.nodeTimeout) }}
+  {{- fail (printf "nodeTimeout cannot change during this upgrade: keep %s, and change it once all pods are upgraded" $timeout) }}
+{{- end }}
 {{- end }}
 
 {{/*

@@ -21,6 +21,7 @@ const (
 	ProblemImportMode       = "import-mode"       // the setting import-mode suspends expiry and eviction
 	ProblemClockSkew        = "clock-skew"        // the clocks of two nodes differ by a second or more
 	ProblemPasswordMismatch = "password-mismatch" // live nodes differ in requirepass, or ignore REDIS_PASSWORD
+	ProblemTimeoutMismatch  = "timeout-mismatch"  // the members differ in node-timeout
 	ProblemSharedMachine    = "shared-machine"    // copies of a slot are on one machine, although they could be apart
 	ProblemMachineQuorum    = "machine-quorum"    // the failure of one of several machines would cost the quorum
 )

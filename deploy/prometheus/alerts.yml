@@ -185,6 +185,15 @@ groups:
           summary: "The nodes of {{ $labels.job }} have different passwords, or some have none."
           description: cachectl status names the nodes. Send the same CONFIG SET requirepass to every node, and update their files.
 
+      - alert: RingcacheTimeoutMismatch
+        expr: max by (job) (ringcache_cluster_problems{kind="timeout-mismatch"}) == 1
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: "The nodes of {{ $labels.job }} differ in node-timeout, and failovers wait for the longest."
+          description: Restart the nodes with the same node-timeout, and remove dead members.
+
       - alert: RingcachePersistenceNotInEffect
         expr: max by (job) (ringcache_cluster_problems{kind="persistence"}) == 1
         for: 15m

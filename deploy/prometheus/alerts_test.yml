@@ -718,6 +718,20 @@ tests:
               summary: "The nodes of ringcache have different passwords, or some have none."
               description: cachectl status names the nodes. Send the same CONFIG SET requirepass to every node, and update their files.
 
+  - name: "TimeoutMismatch: a rolling restart has an hour"
+    interval: 1m
+    input_series:
+      - {series: 'ringcache_cluster_problems{job="ringcache",instance="a",kind="timeout-mismatch"}', values: "0 1x70"}
+    alert_rule_test:
+      - {alertname: RingcacheTimeoutMismatch, eval_time: 60m, exp_alerts: []}
+      - alertname: RingcacheTimeoutMismatch
+        eval_time: 62m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: "ringcache"}
+            exp_annotations:
+              summary: "The nodes of ringcache differ in node-timeout, and failovers wait for the longest."
+              description: Restart the nodes with the same node-timeout, and remove dead members.
+
   - name: "PersistenceNotInEffect: one alert for the cluster"
     interval: 1m
     input_series:

@@ -115,9 +115,9 @@ func (c *Cluster) AwaitHealthy() {
 	c.Await("a healthy cluster", func() bool {
 		return !slices.ContainsFunc(c.Nodes, func(n *Node) bool {
 			s := n.Status()
-			// Only a rebalance evens out the slots after a restart, and only a test turns import-mode on.
+			// Only a rebalance evens out the slots after a restart, and only a test causes the other two problems.
 			unexpected := func(p client.Problem) bool {
-				return p.Kind != client.ProblemUnevenSlots && p.Kind != client.ProblemImportMode
+				return p.Kind != client.ProblemUnevenSlots && p.Kind != client.ProblemImportMode && p.Kind != client.ProblemTimeoutMismatch
 			}
 			onlyExpected := len(s.Problems) > 0 && !slices.ContainsFunc(s.Problems, unexpected) && s.Settled(len(c.Nodes))
 			healthy := s.Health.State == client.HealthHealthy || onlyExpected

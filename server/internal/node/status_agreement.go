@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/internal/humanize"
+	"github.com/ringcache/ringcache/internal/nodetimeout"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -48,6 +49,19 @@ func oddClocks(st *client.Status) []string {
 		return nil
 	}
 	return odd
+}
+
+// timeoutMismatch reveals an unfinished change of node-timeout, or a node that was started without the setting.
+func (c *clusterState) timeoutMismatch() client.Problem {
+	timeouts, _ := nodetimeout.Stored(c.m)
+	if !timeouts.Mixed() {
+		return client.Problem{}
+	}
+	return client.Problem{
+		Kind:   client.ProblemTimeoutMismatch,
+		Text:   fmt.Sprintf("node-timeout ranges from %v to %v, and failovers wait for the longest", timeouts.Shortest, timeouts.Longest),
+		Action: "Restart the nodes with the same `node-timeout`, and remove dead members. `CONFIG GET node-timeout` shows a node's value.",
+	}
 }
 
 // passwordProblem returns at most one problem, because both of its causes have the same kind.

@@ -21,7 +21,7 @@ func (c *clusterState) problems(st *client.Status) []client.Problem {
 	return slices.DeleteFunc([]client.Problem{
 		c.cutLinks(st), c.slowLinks(st), degradedNodes(st), c.stalledReplicas(st), c.shortOfMemory(st),
 		pendingPersistence(st), importModeOn(st), c.unevenSlots(st), zoneProblem(st),
-		slowDisks(st), clockSkew(st), c.passwordProblem(st),
+		slowDisks(st), clockSkew(st), c.passwordProblem(st), c.timeoutMismatch(),
 		c.sharedMachines(st, domains), c.machineQuorum(st, domains),
 	}, func(p client.Problem) bool { return p.Kind == "" })
 }

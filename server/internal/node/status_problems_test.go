@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/internal/nodetimeout"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
 )
@@ -46,6 +47,9 @@ func TestProblems(t *testing.T) {
 		{client.ProblemClockSkew, "check 10.0.0.8:7000 first", true, third(control.NodeView{ClockOffset: -time.Second})},
 		{client.ProblemPasswordMismatch, "the password of 10.0.0.8:7000 differs", true, passwords(1, 1, 2)},
 		{client.ProblemPasswordMismatch, "no password is set on 10.0.0.8:7000, 10.0.0.9:7000", true, passwords(1, -1, -1)},
+		{client.ProblemTimeoutMismatch, "from 1s to 30s", true, func(c *clusterState) {
+			c.m.Settings = []ring.Setting{{Name: nodetimeout.Setting, Value: "1s-30s"}}
+		}},
 		{client.ProblemImportMode, "import-mode no", true, func(c *clusterState) { c.importMode = true }},
 		{client.ProblemPersistence, "no key is on disk", false, func(c *clusterState) { c.persistence.Pending = "why" }},
 		{client.ProblemZoneMissing, "on 10.0.0.8:7000, 10.0.0.9:7000", true, func(c *clusterState) { c.m.Nodes[0].Zone = "east" }},

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/server/internal/boottest"
 )
@@ -96,10 +97,16 @@ func TestVirtualRollingChangeOfNodeTimeout(t *testing.T) {
 		x, y, z := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 		defer count(c, []*counter{{key: "throughout"}})()
 
+		mixed := func() bool {
+			status := x.Status()
+			return status.HasProblem(client.ProblemTimeoutMismatch)
+		}
 		restart(z, "5s", shutDown)
+		c.Await("the status to report the timeouts", mixed)
 		partition(z)
 		restart(y, "5s", kill)
 		restart(x, "5s", shutDown)
+		c.Await("the timeouts to agree", func() bool { return !mixed() })
 
 		restart(z, "1s", shutDown)
 		restart(y, "1s", kill)

@@ -35,7 +35,7 @@ func replicationFamilies() []family {
 var problemKinds = []string{
 	client.ProblemLinkCut, client.ProblemLinkSlow, client.ProblemNodeDegraded, client.ProblemReplicaStalled, client.ProblemReplicaMemory,
 	client.ProblemUnevenSlots, client.ProblemZoneQuorum, client.ProblemZoneMissing, client.ProblemPersistence, client.ProblemImportMode,
-	client.ProblemDiskSlow, client.ProblemClockSkew, client.ProblemPasswordMismatch,
+	client.ProblemDiskSlow, client.ProblemClockSkew, client.ProblemPasswordMismatch, client.ProblemTimeoutMismatch,
 	client.ProblemSharedMachine, client.ProblemMachineQuorum,
 }
 

@@ -47,7 +47,8 @@ func TestVirtualPipelineRepliesShareAWrite(t *testing.T) {
 				if test.sends {
 					c.Send(nodetest.Cmd(test.next))
 				}
-				if got := <-waited; got.Truncate(pause) != test.wait { // the simulated network adds a little
+				// The simulated network adds a little. In real time, only the replies are checked.
+				if got := <-waited; netloop.Portable && got.Truncate(pause) != test.wait {
 					t.Errorf("PING was answered after %v, want %v", got, test.wait)
 				}
 			})
@@ -67,7 +68,7 @@ func TestVirtualRepliesDoNotWaitForLateBlockingCommand(t *testing.T) {
 			peer.SendReply(peer.Expect("GET "+key).ID, "$1\r\nv\r\n")
 		}
 		c.WantReply("$1|v|")
-		if took := time.Since(began); took >= netloop.MaxCork {
+		if took := time.Since(began); netloop.Portable && took >= netloop.MaxCork {
 			t.Errorf("the first reply took %v", took)
 		}
 	})

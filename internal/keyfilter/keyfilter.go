@@ -28,11 +28,22 @@ func (f Filter) Database(db int) bool {
 
 // Key reports whether a key is selected.
 func (f Filter) Key(db int, key []byte) bool {
-	return f.Database(db) && (len(f.Match) == 0 || matchAny(f.Match, key)) && !matchAny(f.Exclude, key)
+	return f.Database(db) && f.selectsName(func(p string) bool { return p == "*" || glob.Match([]byte(p), key) })
 }
 
-func matchAny(patterns []string, key []byte) bool {
-	return slices.ContainsFunc(patterns, func(p string) bool { return p == "*" || glob.Match([]byte(p), key) })
+// MaySelect is like [Filter.Key], but reports true if matching takes more steps than the budget has. It subtracts those
+// that it has taken.
+func (f Filter) MaySelect(db int, key []byte, budget *int) bool {
+	matches := func(pattern string) bool {
+		ok, steps := glob.MatchWithin([]byte(pattern), key, *budget)
+		*budget -= steps
+		return ok || pattern == "*"
+	}
+	return f.Database(db) && (f.selectsName(matches) || *budget < 0)
+}
+
+func (f Filter) selectsName(matches func(pattern string) bool) bool {
+	return (len(f.Match) == 0 || slices.ContainsFunc(f.Match, matches)) && !slices.ContainsFunc(f.Exclude, matches)
 }
 
 // Args returns the filter as the options of a command: DB, MATCH and EXCLUDE, each with one value.

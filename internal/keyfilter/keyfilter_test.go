@@ -30,3 +30,17 @@ func FuzzEncoding(f *testing.F) {
 		}
 	})
 }
+
+// A target must protect every key that the import selects, whatever its budget.
+func FuzzMaySelect(f *testing.F) {
+	f.Add("*ab", "*b?b", "aaaaaaab", 3)
+	f.Add("a*", "*b", "aaaaaaab", 100)
+	f.Add("*", "x", "", 0)
+	f.Fuzz(func(t *testing.T, match, exclude, key string, budget int) {
+		filter, left := Filter{Match: []string{match}, Exclude: []string{exclude}}, budget&0xffff
+		got, want := filter.MaySelect(0, []byte(key), &left), filter.Key(0, []byte(key))
+		if got != (want || left < 0) {
+			t.Errorf("got %v with %d steps left, but Key says %v", got, left, want)
+		}
+	})
+}

@@ -26,6 +26,10 @@ func followImports(ctl *control.Plane, keyspace *store.Keyspace) {
 	})
 }
 
+// maxMatchSteps limits the matching of one key against all leases to about 10 microseconds, because eviction tries
+// hundreds of keys between two looks at the clock, under latches. A key that needs more is protected.
+const maxMatchSteps = 1 << 12
+
 // importScope returns the keys that the leases protect together.
 func importScope(leases importlease.Table) store.ImportScope {
 	var filters []keyfilter.Filter
@@ -36,7 +40,8 @@ func importScope(leases importlease.Table) store.ImportScope {
 		return nil
 	}
 	return func(db int, key []byte) bool {
-		selects := func(f keyfilter.Filter) bool { return f.Key(db, key) }
+		budget := maxMatchSteps
+		selects := func(f keyfilter.Filter) bool { return f.MaySelect(db, key, &budget) }
 		return slices.ContainsFunc(filters, selects) || bytes.HasPrefix(key, []byte(importlease.KeyPrefix))
 	}
 }

@@ -15,11 +15,12 @@ import (
 // Setting.Own is "yes" once the flags have had their effect, so that CONFIG SET outlasts them. It is never "no": a
 // leader below feature.PartialFailures would take that for a changed flag, and turn appendonly off.
 
-// appendOnlyOwnSetting holds the Own of appendonly while that is on. Version 0.3.0 ignores save rules, and takes an
-// omitted flag for no. After a downgrade, it would see that the flags differ from Own, and delete the journals. Without
-// an Own, it takes the setting for the result of CONFIG SET, and keeps it.
+// appendOnlyOwnSetting holds the Own of appendonly while that is on, and no member has an explicit yes. Version 0.3.0
+// ignores save rules, and takes an omitted flag for no. After a downgrade, it would see that the flags differ from Own,
+// and delete the journals. Without an Own, it takes the setting for the result of CONFIG SET, and keeps it.
 //
 // This setting has an Own and no flag, so an older leader clears it, and it cannot be outdated after another upgrade.
+// With an explicit yes, Own stays in place. An older leader would take that flag for a new one, and undo a CONFIG SET.
 const appendOnlyOwnSetting = "appendonly-own"
 
 // appendOnlyIn returns the setting appendonly, with its Own.
@@ -40,7 +41,7 @@ func (s *State) reconcileAppendOnly() []ring.Setting {
 		return nil
 	}
 	moved := ring.Setting{Name: appendOnlyOwnSetting}
-	if set.Value != "" {
+	if v := s.appendOnlyVotes(); set.Value != "" && v.yes == v.byRules {
 		moved.Own, set.Own = set.Own, ""
 	}
 	var changed []ring.Setting
@@ -53,8 +54,8 @@ func (s *State) reconcileAppendOnly() []ring.Setting {
 	return changed
 }
 
-// appendOnlyVotes counts the members by their --appendonly.
-type appendOnlyVotes struct{ yes, no, abstain, unheard int }
+// appendOnlyVotes counts the members by their --appendonly. byRules is the part of yes that save rules imply.
+type appendOnlyVotes struct{ yes, byRules, no, abstain, unheard int }
 
 func (s *State) appendOnlyVotes() (v appendOnlyVotes) {
 	var heard []*Report
@@ -62,7 +63,9 @@ func (s *State) appendOnlyVotes() (v appendOnlyVotes) {
 	for _, r := range heard {
 		switch {
 		case r.Settings[AppendOnlySetting] != "":
-			v.yes++
+			if v.yes++; r.AppendOnlyByRules {
+				v.byRules++
+			}
 		case r.NoAppendOnly:
 			v.no++
 		default:

@@ -14,6 +14,7 @@ import (
 
 // stateWithFlags has a member for each letter, the leader first: y and n are flags, - omits it, ? has yet to report,
 // L loads a journal with no, W has had its yes in effect, R is replaced, and S has long been silent.
+// The yes of s comes from save rules.
 func stateWithFlags(members string, level int) *State {
 	s := &State{
 		Map: ring.NewMap(), Self: "0", Level: level, Now: time.Hour, NodeTimeout: time.Second,
@@ -23,7 +24,8 @@ func stateWithFlags(members string, level int) *State {
 		id, view := ring.NodeID(strconv.Itoa(i)), NodeView{Level: level}
 		l := Liveness{LastRequest: s.Now, Report: &Report{NoAppendOnly: strings.ContainsRune("nLRS", kind)}}
 		switch kind {
-		case 'y', 'W':
+		case 'y', 'W', 's':
+			l.Report.AppendOnlyByRules = kind == 's'
 			l.Report.Settings, l.Report.Journal.WasOn = map[string]string{AppendOnlySetting: "yes"}, kind == 'W'
 		case '?':
 			l.Report = nil
@@ -99,11 +101,14 @@ func TestAppendOnlyIsStoredWithoutOwn(t *testing.T) {
 		return set.Value + "/" + set.Own
 	}
 	for _, then := range []struct{ members, configSet, want string }{
-		{"yyy", "yes", "yes/"},
+		{"sss", "yes", "yes/"},
+		{"---", "yes", "yes/"},
+		{"ssy", "yes", "yes/yes"}, // an older leader must know that this flag has had its effect
+		{"yyn", "yes", "yes/yes"},
 		{"WWW", "", "/yes"},
 		{"nnn", "yes", "/"},
 	} {
-		first := stateWithFlags("yy?", feature.Current)
+		first := stateWithFlags("ss?", feature.Current)
 		first.Map.Settings = []ring.Setting{{Name: AppendOnlySetting, Value: "yes", Own: "yes"}}
 		if got := stored(first); got != "yes/" {
 			t.Fatalf("the map of an older leader became %q", got)

@@ -103,6 +103,8 @@ type Report struct {
 	Journal JournalReport `json:"journal,omitzero"`
 	// NoAppendOnly means that the node was started with an explicit appendonly no, which Settings omits as a default.
 	NoAppendOnly bool `json:"no_appendonly,omitempty"`
+	// AppendOnlyByRules means that only save rules have put appendonly into Settings.
+	AppendOnlyByRules bool `json:"appendonly_by_rules,omitempty"`
 
 	MemoryLimit int64 `json:"memory_limit,omitempty"` // bytes that keys may use; 0 means no limit
 	// MemoryCeiling is the bytes of keys beyond which the process would be killed, or 0 if that is unknown.
@@ -235,8 +237,9 @@ func sameEndpoints(a, b *Report) bool {
 
 func sameSettings(a, b *Report) bool {
 	replicas := (a.Replicas == nil) == (b.Replicas == nil) && (a.Replicas == nil || *a.Replicas == *b.Replicas)
-	flags := maps.Equal(a.Settings, b.Settings) && maps.Equal(a.NodeFlags, b.NodeFlags) && a.NoAppendOnly == b.NoAppendOnly
-	return replicas && flags && a.MemoryLimit == b.MemoryLimit
+	flags := maps.Equal(a.Settings, b.Settings) && maps.Equal(a.NodeFlags, b.NodeFlags)
+	appendOnly := a.NoAppendOnly == b.NoAppendOnly && a.AppendOnlyByRules == b.AppendOnlyByRules
+	return replicas && flags && appendOnly && a.MemoryLimit == b.MemoryLimit
 }
 
 func sameAccess(a, b *Report) bool {

@@ -41,7 +41,8 @@ func (n *instance) report() control.Report {
 	r := control.Report{
 		PID: os.Getpid(), Version: n.opt.Version, Machine: n.opt.machine, Hostname: now.Hostname, HasJoin: n.opt.hasJoin,
 		MemoryLimit: int64(now.MaxMemory), MemoryCeiling: sizing.KeyCeiling(cgroup.Current().Memory),
-		AcksPrimary: n.cfg.Acks == config.AcksPrimary, NoAppendOnly: n.cfg.NoAppendOnly, Warming: true,
+		AcksPrimary: n.cfg.Acks == config.AcksPrimary, Warming: true,
+		NoAppendOnly: n.cfg.NoAppendOnly, AppendOnlyByRules: n.cfg.Save != "" && !n.cfg.ChoseAOF,
 	}
 	if s := n.published.Load(); s != nil {
 		load, evictsAnyKey := s.Load(), strings.HasPrefix(now.MaxMemoryPolicy, "allkeys-")

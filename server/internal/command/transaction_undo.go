@@ -76,7 +76,7 @@ func beginTxnUndo(c *Ctx, needsTurn, scripts bool) {
 	}
 }
 
-// txnUndoFits claims the memory of the undo log, and reports whether it fits. The driver limits its own undo log.
+// txnUndoFits claims the memory of the undo log, and reports whether it fits. Other users of undo logs have no limit.
 func txnUndoFits(c *Ctx) bool {
 	s := &c.txnScripts
 	size := int64(s.undoLog.store.Allocated())

@@ -16,9 +16,6 @@ type UndoLog struct {
 // Bytes returns the approximate size of the log, including replaced and deleted values.
 func (u *UndoLog) Bytes() int { return u.store.Bytes() + u.messages.bytes }
 
-// Allocated returns about how many bytes the log has added to the process since it was last empty.
-func (u *UndoLog) Allocated() int { return u.store.Allocated() }
-
 // Rollback restores the slot's keys and drops its entries. It emits no effects and wakes no blocked commands.
 func (u *UndoLog) Rollback(c *Ctx, slot uint16) {
 	u.store.Rollback(slot, c.Now)

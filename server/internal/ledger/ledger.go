@@ -115,7 +115,6 @@ type marks struct {
 	sizing.Marks
 	arriving    int64
 	offHeap     int64
-	keys        int64 // Sample.Keys
 	evicts      bool
 	staging     bool  // values from other nodes are arriving in the keyspace
 	heapLimit   int64 // the heap's share when the cache is full
@@ -142,7 +141,7 @@ func (l *Ledger) sample() {
 	staged := l.staged.Load() // first, so that the keys include at least these bytes
 	s := l.opt.Sample()
 	keys := s.Keys - staged
-	m := marks{arriving: s.Arriving, offHeap: s.OffHeap, keys: s.Keys, maxClients: s.MaxClients, hold: max(minHold, s.Hold)}
+	m := marks{arriving: s.Arriving, offHeap: s.OffHeap, maxClients: s.MaxClients, hold: max(minHold, s.Hold)}
 	m.Marks, m.reachable = s.marksFor(keys), s.marksFor(min(keys, s.leastKeys())).Spare
 	if s.HeapWaste > 0 { // only eviction ends that, so nothing may wait for it
 		m.Overfull = sizing.MarksFor(s.Memory, s.MaxMemory, keys).Overfull
@@ -216,13 +215,6 @@ func (l *Ledger) Free() int64 { return l.marks.Load().Spare - l.committed() }
 
 // Headroom is like Free, but leaves out what is only promised or estimated, which includes the budget of long commands.
 func (l *Ledger) Headroom() int64 { return l.marks.Load().Spare - l.used() + l.bytes[Work].Load() }
-
-// FitsWithKeys reports whether n more bytes fit into the spare memory if the keys have that size, which is newer than
-// the last [Sample]. It grants nothing of the reserve: with 10 MB more, a node of 256 MB already thrashes.
-func (l *Ledger) FitsWithKeys(keys, n int64) bool {
-	m := l.marks.Load()
-	return l.used()+n+max(0, keys-m.keys) <= m.Spare
-}
 
 // Keeps reports whether a reply of n more bytes stays within the limit, so that no client is disconnected for it.
 func (l *Ledger) Keeps(n int64) bool {

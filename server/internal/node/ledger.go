@@ -28,21 +28,16 @@ func (s *Server) sampleMemory() ledger.Sample {
 	set, ks := s.settings.Load(), s.opt.Keyspace
 	work, _ := s.executor.WorkBudget.Usage()
 	policy, _ := ks.Eviction()
+	offHeap, keyBytes := ks.Footprint(), ks.ApproxKeyBytes()
 	return ledger.Sample{
 		Memory: set.Memory, MaxMemory: set.MaxMemory, MaxClients: set.MaxMemoryClients, Hold: set.Hold,
-		Evicts: policy != store.NoEviction && !s.memory.Exhausted(), OffHeap: ks.Footprint(), HeapWaste: s.heapWaste.Load(),
+		Evicts: policy != store.NoEviction && !s.memory.Exhausted(), OffHeap: offHeap, HeapWaste: s.heapWaste.Load(),
 		AtRest:      policy == store.NoEviction && set.MaxMemory > 0,
-		Keys:        s.keysMemory(),
+		Keys:        max(offHeap, keyBytes) + ks.Overhead().Total(),
 		Replication: s.replicator.BufferedBytes(), Messages: s.broker.BufferedBytes(),
 		Work: work + s.executor.Scripts.RunningBytes(), Pinned: ks.OrphanedBytes(),
 		Arriving: s.replicator.ArrivingBytes() + s.driver.ArrivingBytes(), Staged: ks.StagedBytes(),
 	}
-}
-
-// keysMemory returns ledger.Sample.Keys.
-func (s *Server) keysMemory() int64 {
-	ks := s.opt.Keyspace
-	return max(ks.Footprint(), ks.ApproxKeyBytes()) + ks.Overhead().Total()
 }
 
 func readHeap() ledger.Heap {

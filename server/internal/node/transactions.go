@@ -34,7 +34,6 @@ func (s *Server) newTransactionDriver() *driver.Driver {
 		Scripts:   func() *registry.Registry { return s.executor.Scripts }, RemoteEviction: s.memory.RemoteMayFree, CatchUp: s.catchUp,
 		ReplicaFull:       s.memory.ReplicaFull(),
 		MemoryLags:        s.ledger.Lags,
-		FitsInMemory:      func(bytes int64) bool { return s.ledger.FitsWithKeys(s.keysMemory(), bytes) },
 		MustAwaitEviction: func(bytes int) bool { return s.memory.MustWait(int64(bytes)) },
 		Unreachable: func(id ring.NodeID, addr string, err error) {
 			w := control.ConnLogger{Context: s.ctx, Log: s.log, View: s.opt.Cluster.View, NodeTimeout: s.replicator.Options().NodeTimeout}

@@ -132,13 +132,8 @@ func (rep *Replicator) withholdEffect(o *routes, slot uint16, db int, args [][]b
 	if len(l.effects) > maxKeptBytes && l.preSend == nil { // nothing else points into the buffer yet
 		l.effects = longcopy.GrowPrivate(l.effects, effectBytes(args))
 	}
-	before := len(l.effects)
 	l.effects = replication.AppendEffect(l.effects, slot, db, args, writeid.ID{}, nil)
-	rep.withheld.Add(int64(len(l.effects) - before))
 }
-
-// TotalWithheld returns how many bytes of effects have ever been withheld. It needs no latch.
-func (l *Log) TotalWithheld() int64 { return l.rep.withheld.Load() }
 
 // Withheld returns the encoded effects since Withhold.
 func (l *Log) Withheld(slot uint16) []byte {

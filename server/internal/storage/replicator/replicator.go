@@ -63,8 +63,6 @@ type Replicator struct {
 	watched [store.Shards]*watchedKeys  // WATCH tables by shard, under its latch; nil if empty
 	logs    [store.Shards]shardLogs     // transaction log state by shard, under its latch
 	origins origins
-
-	withheld atomic.Int64 // see Log.TotalWithheld
 }
 
 // Options configure a [Replicator].

@@ -54,8 +54,6 @@ type Options struct {
 	MustAwaitEviction func(bytes int) bool
 	// MemoryLags reports whether keys must be evicted before more large input arrives.
 	MemoryLags func() bool
-	// FitsInMemory reports whether the node has the memory for that many bytes that the ledger does not know.
-	FitsInMemory func(bytes int64) bool
 	// CatchUp runs the expiry and eviction that a slot missed while it was locked.
 	CatchUp func(slot uint16) (more bool)
 

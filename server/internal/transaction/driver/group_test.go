@@ -25,7 +25,6 @@ type instantLog struct{ Log }
 
 func (instantLog) Withhold(uint16)                               {}
 func (instantLog) Withheld(uint16) []byte                        { return []byte{0} }
-func (instantLog) TotalWithheld() int64                          { return 0 }
 func (instantLog) Discard(uint16)                                {}
 func (instantLog) Append(uint16, txn.Entry)                      {}
 func (instantLog) LastIndex(uint16) uint64                       { return 0 }

@@ -13,7 +13,6 @@ type Log interface {
 	GrowAhead(slot uint16)
 	PreSend(slot uint16, wake func()) (done bool)
 	Withheld(slot uint16) []byte
-	TotalWithheld() int64
 	Discard(slot uint16)
 	Append(slot uint16, e txn.Entry)
 	LastIndex(slot uint16) uint64

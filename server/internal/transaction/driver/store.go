@@ -26,7 +26,6 @@ type txnStore struct {
 	rd        request.Reader
 	pos       []int // scratch for key positions
 	results   heldResults
-	writes    heldWrites
 	locked    slots.Table[bool]      // slots locked in the keyspace; true while effects are withheld
 	eventsOf  slots.Table[txn.ID]    // slots with unpublished events, and their transaction
 	paused    map[uint16]*slicedStep // unfinished steps, by slot
@@ -45,7 +44,6 @@ func (s *txnStore) init(n *Driver) {
 	o := &n.opt
 	s.driver = n
 	s.paused, s.drains = map[uint16]*slicedStep{}, map[uint16]*drain{}
-	s.writes.byTxn = map[txn.ID]writeMemory{}
 	s.rd = request.NewReader(o.Table)
 	s.ctx = command.NewCtx(command.Env{
 		KS: o.Keyspace, SlotOf: ring.SlotOf, Node: o.Commands, Table: o.Table, Watcher: o.Watcher, Stats: o.Stats,
@@ -204,9 +202,6 @@ func (s *txnStore) Run(slots []uint16, raw []byte) ([]byte, txn.RunStatus) {
 	if !begun && (s.overtakesWaiter(slots, row, args, 0) || s.missesExpiredKey(slots) || s.lacksCapacity(slots, row, len(raw))) {
 		return nil, txn.Declined
 	}
-	if !begun && row.Has(command.Write) && s.lacksWriteMemory(len(raw)) {
-		return request.ErrorReply(resp.ErrOOM), txn.Failed
-	}
 	if !s.isShort(slots, row, args, 0) {
 		return nil, txn.Deferred
 	}
@@ -224,7 +219,7 @@ func (s *txnStore) Run(slots []uint16, raw []byte) ([]byte, txn.RunStatus) {
 	}()
 	now := c.Now
 	c.Now = s.driver.txn.StepTime()
-	finished := s.executeCharged(row, slots)
+	finished := s.execute(row, slots)
 	c.Now = now
 	done = true
 	reply := s.results.detach(c.Out.B)

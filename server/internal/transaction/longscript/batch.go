@@ -34,8 +34,7 @@ type batch struct {
 	limit   int       // see command.PeekRequest
 	lockAll bool
 
-	shares      []*share // one per step in flight
-	afterWrites bool     // an earlier step of the attempt may have written
+	shares []*share // one per step in flight
 }
 
 // share is the part of a batch for one primary.

@@ -2,7 +2,6 @@ package longscript
 
 import (
 	"bytes"
-	"slices"
 
 	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/server/internal/command"
@@ -78,10 +77,6 @@ func (a *attempt) next(results [][]byte) []txn.Step {
 // nextOfBatch returns the steps of the batch, or checks their results.
 func (a *attempt) nextOfBatch(results [][]byte) []txn.Step {
 	if b := &a.batch; len(b.shares) > 0 {
-		if b.afterWrites && slices.ContainsFunc(results, isNoMemory) { // a rerun would only exhaust the memory again
-			a.abort(errorReply(a.w.row.Refusal(resp.ErrOOM)))
-			return nil
-		}
 		reply, ok := b.accept(results)
 		a.pending.flushes, a.pending.reply, a.wrong = false, reply, !ok
 		if a.w.unchecked = nil; ok {
@@ -89,7 +84,6 @@ func (a *attempt) nextOfBatch(results [][]byte) []txn.Step {
 		}
 		return nil
 	}
-	a.batch.afterWrites = a.writes.any()
 	steps := a.batch.steps(&a.writes, a.w.caller, a.w.runner.Primary, a.withholds || a.batch.guesses)
 	if steps == nil {
 		a.abort(errorReply(a.w.row.Refusal(errWritten)))
@@ -98,8 +92,6 @@ func (a *attempt) nextOfBatch(results [][]byte) []txn.Step {
 }
 
 var noMemory = errorReply(resp.ErrOOM)
-
-func isNoMemory(reply []byte) bool { return bytes.Equal(reply, noMemory) }
 
 // nextOfPlan returns the next steps of the planned call, or none once it has its reply.
 func (a *attempt) nextOfPlan(results [][]byte) []txn.Step {
@@ -121,7 +113,7 @@ func (a *attempt) nextOfPlan(results [][]byte) []txn.Step {
 	reply, undo := p.plan.Reply()
 	// Redis checks maxmemory only before a transaction or a script's first write. Here a primary may refuse a later
 	// write, so roll back rather than leave a partial result.
-	refused := undo && isNoMemory(reply)
+	refused := undo && bytes.Equal(reply, noMemory)
 	full := refused && (a.writes.any() || a.w.exec)
 	if full {
 		reply = errorReply(a.w.row.Refusal(resp.ErrOOM))

@@ -13,7 +13,7 @@ import (
 
 // Write limits per attempt, in bytes.
 const (
-	// maxWritten limits all writes. Primaries buffer each one until the end, and refuse more than fits in memory.
+	// maxWritten limits all writes. Primaries buffer each one until the end, outside maxmemory.
 	maxWritten = 256 << 20
 	// maxExempt is how much a script may write while exempt from maxmemory. Few scripts on an event loop get that far.
 	maxExempt = 8 << 20

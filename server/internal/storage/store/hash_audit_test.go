@@ -43,6 +43,11 @@ func (t *hashTable) auditSchedule() error {
 		}
 		return nil
 	}
+	if t.heapPos == 0 {
+		if it, _ := t.ks.findHashKey(t); !it.Exists() {
+			return nil // it was flushed, and waits to be freed
+		}
+	}
 	if t.heapPos == 0 || int(t.heapPos) > len(x.heap) {
 		return fmt.Errorf("a hash with expiries has the position %d of %d", t.heapPos, len(x.heap))
 	}

@@ -74,7 +74,12 @@ func TestDegenerateHashes(t *testing.T) {
 				}
 			}
 			audit()
-			if used := ks.MemoryUsed(); used > full/6 {
+			// Keys with one hash keep their segment too full to merge, and so the directory at its bounded length.
+			var pinned int64
+			if name == "one of two" {
+				pinned = dirEntry << table.depth
+			}
+			if used := ks.MemoryUsed(); used-pinned > (full-pinned)/6 {
 				t.Errorf("%d bytes for a twentieth of the keys, %d for all", used, full)
 			}
 			for i := n * 19 / 20; i < n; i++ {

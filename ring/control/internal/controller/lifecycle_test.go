@@ -317,6 +317,9 @@ func (l *lifecycle) checkRebalance() error {
 	if err := errors.Join(l.settle(), l.checkClusterSlots(true)); err != nil {
 		return err
 	}
+	if l.planned != nil && len(l.planned.Nodes) > len(l.Map.Nodes) { // an automatic removal has placed empty slots anew
+		return l.checkRebalance()
+	}
 	weights, keyed := 0, make([]int, len(l.Map.Nodes))
 	has := make([]int, len(l.Map.Nodes)) // weight of each node that should have slots
 	for i := range l.Map.Nodes {

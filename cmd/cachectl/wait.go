@@ -22,7 +22,7 @@ func (*waitCmd) Help() string {
 	return `Exits with 0 once the nodes are up and accept clients, all 16384 slots are served and fully replicated, and no slot is migrating.
 With appendonly, all journals must work too. On timeout, it prints what is missing and exits with 1. Use it after starting a cluster,
 and between the steps of a rolling restart. A cut link, or a voter that cannot write to its disk, counts as a node that is down.
-Slow links, uneven slots, zones, clock skew and differing passwords do not delay it.
+Slow links, uneven slots, zones, clock skew and differing passwords or node timeouts do not delay it.
 
     cachectl wait --nodes 3 --timeout 1m`
 }

@@ -217,7 +217,7 @@ var scalingRejected = []string{
 	"CLIENT UNBLOCK [ x ]", "CLIENT PAUSE [ x ]", "COMMAND LIST [ x ]", "SLOWLOG GET [ x ]", "SCRIPT FLUSH [ x ]",
 	"CLUSTER ADMIN [ x ]", "ACL LOG [ x ]", "ACL GENPASS [ x ]", "ACL CAT [ x ]", "ACL SETUSER u reset [ ~k$e ]", "ACL DELUSER [ u$e ]",
 	"CLUSTER HOTKEYS [ x ]", "CLUSTER VIEW [ x ]", "CLUSTER REBALANCE [ x ]", "CLUSTER RECOVER [ x ]", "CLUSTER SLOT-STATS [ x ]",
-	"CLUSTER BACKUP-OPEN b n 1 [ x ]",
+	"CLUSTER BACKUP-OPEN b n 1 [ x ]", "CLIENT IMPORT-LEASE [ x ]",
 	"FUNCTION LOAD [ REPLACE ] x", "FUNCTION FLUSH [ x ]", "FUNCTION LIST [ WITHCODE ]", "FUNCTION RESTORE [ x ]",
 	"RESTORE-ASKING k 0 x [ REPLACE ]", "MIGRATE 127.0.0.1 0 k 0 x [ COPY ]",
 	"PUBSUB CHANNELS [ x ]", "PUBSUB SHARDCHANNELS [ x ]", "RESTORE k 0 x [ REPLACE ]", "BITCOUNT k [ x ]", "BITPOS k [ x ]",

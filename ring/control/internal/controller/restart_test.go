@@ -381,7 +381,8 @@ func TestRandomPowerCuts(t *testing.T) {
 			n := s.nodes[id(rapid.SampledFrom(specs).Draw(r, "node"))]
 			what := rapid.SampledFrom(possibleWithJournal(s, n)).Draw(r, "event")
 			s.log = append(s.log, s.Now.String()+": EVENT "+what+" "+name(n.id))
-			spoiled = spoiled || what == "damage" || what == "outdate" || what == "wipe" // that may leave only a stale copy
+			// A wipe may leave only a stale copy.
+			spoiled = spoiled || what == "damage" || what == "outdate" || what == "wipe"
 			must(s.journalEvent(r, what, n))
 			must(s.live(time.Duration(rapid.IntRange(0, 12).Draw(r, "steps")) * simStep))
 		}

@@ -40,8 +40,10 @@ func TestStopDuringAdmissionLosesNothing(t *testing.T) {
 		})
 		disk.SetSyncTime(time.Second)
 		running.Go(func() {
-			if m.Admit(cluster) || m.Admit(cluster) {
-				t.Error("the node may serve without a journal")
+			for range 2 { // a later map must not admit it either
+				if m.Admit(cluster) {
+					t.Error("the node may serve without a journal")
+				}
 			}
 		})
 		synctest.Wait()

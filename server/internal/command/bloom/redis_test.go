@@ -161,7 +161,7 @@ func (p pair) randomCommand(r *rand.Rand) {
 func TestAgainstRedis(t *testing.T) {
 	testenv.SoakOnly(t, "it compares thousands of filters; the lower tiers replay recorded replies")
 	if *module == "" {
-		t.Skip("it records replies only on request: give -module the path of RedisBloom, which no package has")
+		testenv.Missing(t, "RedisBloom, whose path -module takes")
 	}
 	n, r := newNode(t), testenv.Rand(t)
 	p := pair{t, n.do, startRedis(t)}

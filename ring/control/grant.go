@@ -186,8 +186,9 @@ func (l *leadership) recordRequest(received time.Duration, req leaseRequest) boo
 	if req.Term != l.term {
 		r.Synced = nil // may be a delayed report for an earlier leader; see leaseClient.reportAcked
 	}
-	changed := v.Report == nil || *v.Advertised != req.Node || received-v.LastRequest > req.Timeout*controller.FreshFor/8 || r.Leaving != v.Report.Leaving ||
-		len(r.Behind) > 0
+	describedAnew := v.Report == nil || *v.Advertised != req.Node || r.Leaving != v.Report.Leaving
+	wasSilent := received-v.LastRequest > req.Timeout*controller.FreshFor/8
+	changed := describedAnew || wasSilent || len(r.Behind) > 0
 	changed = l.recordJournal(v, received, &req) || changed
 	l.mu.reportsChanged = l.mu.reportsChanged || v.Report == nil || controller.ReportChanged(r, v.Report)
 	v.LastRequest, v.Advertised, v.Report, l.mu.requests[req.Node.ID], v.Unreachable = received, &req.Node, r, req.Number, false

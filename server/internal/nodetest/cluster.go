@@ -108,7 +108,7 @@ func announceLeaving(nodes []*Node) {
 // Serve starts the node.
 func (n *Node) Serve(tb testing.TB, loops int, settings node.Settings) {
 	tb.Helper()
-	streams := replicator.Options{Self: n.ID, NodeTimeout: cmp.Or(n.NodeTimeout, 2*Timeout)}
+	streams := replicator.Options{Self: n.ID, NodeTimeout: cmp.Or(n.NodeTimeout, 2*Timeout), BeforeBacklog: n.beforeBacklog}
 	if n.Replicate {
 		streams.Buffer = 64 << 20
 		streams.Dial = func(ctx context.Context, addr string, id ring.NodeID) (net.Conn, error) {

@@ -47,6 +47,8 @@ type Node struct {
 	LongReply   int                      // replaces command.Limits.LongReply unless it is 0
 	DepartFunc  func() control.Departure // nil lets the node stop immediately
 
+	beforeBacklog func() // see replicator.Options
+
 	// LongCommands is the number of LINGER commands that are running.
 	LongCommands atomic.Int32
 

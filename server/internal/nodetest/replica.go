@@ -8,12 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/replication"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/node"
-	"github.com/ringcache/ringcache/server/internal/storage/replicator"
 )
 
 // ShortNodeTimeout is a node timeout for tests in which new primaries must retry their queries to each other.
@@ -66,30 +64,22 @@ const BacklogSetSize = 30_000
 func StartWithBacklog(t *testing.T, before func(nodes []*Node)) (nd *Node, resume func()) {
 	t.Helper()
 	rng := testenv.Rand(t)
+	var holds atomic.Bool
+	free := make(chan struct{})
 	nodes := StartWith(t, 2, 2, 1, DefaultSettings(), func(nodes []*Node) {
 		for _, nd := range nodes {
 			nd.Replicate = true
 		}
 		nodes[1].NodeTimeout = ShortNodeTimeout
+		nodes[1].beforeBacklog = func() {
+			if holds.Swap(false) {
+				<-free
+			}
+		}
 	})
 	nd = nodes[1]
-	var holds atomic.Bool
-	free := make(chan struct{})
 	resume = sync.OnceFunc(func() { close(free) })
 	t.Cleanup(resume)
-	OnLoop(t, nd.Loops[0], func() {
-		nd.Replicator.Attach(replicator.Host{
-			Keyspace: nd.Keyspace, Table: nd.Options.Table, Cluster: nd, Logger: nd.Options.Logger, Context: nd.Context, Barrier: nd.Ownership.SyncLoops, OnFullSync: nd.MaxMemory.ReplicaDataAdded,
-			BeforeMap: nd.Driver.BeforeMap, AfterMap: nd.Driver.AfterMap, Transactions: feature.Transactions,
-			Go: func(fn func()) {
-				if holds.Swap(false) {
-					nd.Go(func() { <-free; fn() })
-					return
-				}
-				nd.Go(fn)
-			},
-		})
-	})
 	slot := SlotOf("{a}")
 	ChangeMap(nodes, func(m *ring.Map) { SetReplica(m, slot, 0, 1) })
 	WaitFor(t, "the replica to sync", func() bool { return nodes[0].ReplicaIsLive(nd, slot) })
@@ -104,9 +94,7 @@ func StartWithBacklog(t *testing.T, before func(nodes []*Node)) (nd *Node, resum
 	c.Want("COPY {a}big {a}copy", ":1|")
 	c.Want("DEL {a}gone", ":1|")
 	c.Want("SET {a}k v", "+OK|")
-	if holds.Load() {
-		t.Fatal("the replica has no backlog")
-	}
+	WaitFor(t, "the replica to have a backlog", func() bool { return !holds.Load() })
 	before(nodes)
 	nodes[0].SetLease(0)
 	nodes[0].Bus.Close()

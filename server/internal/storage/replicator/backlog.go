@@ -152,6 +152,9 @@ func (t *target) push(slot uint16, e queuedEffect) {
 
 // drainBacklog applies a backlog until it is empty or dropped. It may be dropped whenever the latch is released.
 func (rep *Replicator) drainBacklog(t *target, slot uint16, b *backlog) {
+	if rep.opt.BeforeBacklog != nil {
+		rep.opt.BeforeBacklog()
+	}
 	var failure error
 	applied, dropped := 0, func() bool { return rep.backlogs.at(slot) != b }
 	// After a failure, the rest is applied anyway: it is acknowledged, and this may become the last replica.

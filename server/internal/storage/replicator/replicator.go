@@ -74,6 +74,8 @@ type Options struct {
 	Dial        bus.Dialer // if nil, streams never connect
 	// Journal, if set, is what replies and acknowledgements wait for. Its OnChange must call JournalChanged.
 	Journal *journal.Journal
+	// BeforeBacklog, if set, runs on the worker of each backlog before it applies anything. Tests hold a backlog there.
+	BeforeBacklog func()
 
 	largeFrom int // if not 0, overrides the size from which a full sync sends a collection in chunks
 	freeHints int // if not 0, overrides that constant

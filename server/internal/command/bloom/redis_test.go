@@ -10,14 +10,19 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/ringcache/ringcache/internal/test/oracle"
 	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
-var module = flag.String("module", "", "absolute `path` of RedisBloom 8.8, to compare with it and to record "+goldenFile)
+var module = flag.String("module", "", "absolute `path` of RedisBloom 8.8, to compare with it and to record testdata")
 
 // goldenFile has a command on each line. Tabs precede Redis's replies in RESP2 and, if that differs, in RESP3.
 const goldenFile = "testdata/replies.txt"
+
+// digestFile has the digests that compareRandomly returns for Redis and a fixed seed.
+const digestFile = "testdata/digests.txt"
 
 // runner is the type of node.do.
 type runner func(line string, more ...[]byte) string
@@ -92,6 +97,7 @@ func TestRecordedReplies(t *testing.T) {
 type pair struct {
 	t            *testing.T
 	ours, theirs runner
+	compared     *xxhash.Digest // of all replies that do has compared
 }
 
 func (p pair) do(line string, more ...[]byte) string {
@@ -99,6 +105,7 @@ func (p pair) do(line string, more ...[]byte) string {
 	if got != want {
 		p.t.Fatalf("%s %q:\ngot  %.900q\nwant %.900q", line, more, got, want)
 	}
+	_, _ = p.compared.WriteString(want) // a hash returns no error
 	return got
 }
 
@@ -158,16 +165,14 @@ func (p pair) randomCommand(r *rand.Rand) {
 	}
 }
 
-func TestAgainstRedis(t *testing.T) {
-	testenv.SoakOnly(t, "it compares thousands of filters; the lower tiers replay recorded replies")
-	if *module == "" {
-		testenv.Missing(t, "RedisBloom, whose path -module takes")
-	}
-	n, r := newNode(t), testenv.Rand(t)
-	p := pair{t, n.do, startRedis(t)}
-	for i := range testenv.Iterations(2000, 100) {
+// compareRandomly gives a new node and a peer the same random commands, and compares their replies. After every hundred
+// filters it adds a line to its result, with a digest of the replies so far.
+func compareRandomly(t *testing.T, r *rand.Rand, peer runner) (digests string) {
+	n := newNode(t)
+	p := pair{t, n.do, peer, xxhash.New()}
+	for i := 1; i <= 2000; i++ {
 		n.proto = uint8(2 + i%2)
-		p.theirs(fmt.Sprint("HELLO ", n.proto))
+		peer(fmt.Sprint("HELLO ", n.proto))
 		p.randomFilter(r)
 		for range 2 {
 			for range 40 {
@@ -175,10 +180,46 @@ func TestAgainstRedis(t *testing.T) {
 			}
 			p.exchange()
 		}
+		if i%100 == 0 {
+			digests += fmt.Sprintf("%d filters: %016x\n", i, p.compared.Sum64())
+		}
 	}
 	for exponent := range maxHashes { // at powers of two, rounding decides the number of hashes
 		p.do("DEL k")
 		p.do(fmt.Sprintf("BF.RESERVE k %g 100 NONSCALING", math.Ldexp(1, -exponent)))
 		p.do("BF.SCANDUMP k 0")
+	}
+	return digests + fmt.Sprintf("powers of two: %016x\n", p.compared.Sum64())
+}
+
+// standIn returns a node that takes the place of Redis.
+func standIn(t *testing.T) runner {
+	n := newNode(t)
+	return func(line string, more ...[]byte) string {
+		if _, err := fmt.Sscanf(line, "HELLO %d", &n.proto); err == nil {
+			return ""
+		}
+		return n.do(line, more...)
+	}
+}
+
+// TestAgainstRedis compares the replies to random commands with the recorded digests of Redis's. No package has
+// RedisBloom, so only -module shows the first reply that differs, and tries a fresh seed too.
+func TestAgainstRedis(t *testing.T) {
+	testenv.CheckOnly(t, "it compares thousands of filters")
+	recordedSeed := func() *rand.Rand { return rand.New(rand.NewPCG(1, 0)) }
+	if *module != "" {
+		compareRandomly(t, testenv.Rand(t), startRedis(t))
+		digests := compareRandomly(t, recordedSeed(), startRedis(t))
+		if err := os.WriteFile(digestFile, []byte(digests), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	want, err := os.ReadFile(digestFile)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := compareRandomly(t, recordedSeed(), standIn(t)); got != string(want) {
+		t.Errorf("the replies differ from Redis's; -module shows where\ngot\n%swant\n%s", got, want)
 	}
 }

@@ -34,7 +34,8 @@ const (
 )
 
 // expectedError matches the errors for documented limits and missing keys.
-var expectedError = regexp.MustCompile(`can block on at most 4096 keys|too many keys are watched|too many tracking prefixes|repeats an argument too many times|^-NOGROUP`)
+var expectedError = regexp.MustCompile(`can block on at most 4096 keys|too many keys are watched|too many tracking prefixes|` +
+	`repeats an argument too many times|^-NOGROUP|new objects must be created at the root`)
 
 // TestScaling checks that no request's CPU time grows much faster than its number of keys, arguments or commands. It
 // counts the CPU time of all three nodes, replication and cleanup included. Subtests are named COMMAND/shape.

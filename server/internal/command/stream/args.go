@@ -3,6 +3,7 @@ package stream
 import (
 	"bytes"
 	"math"
+	"slices"
 
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
@@ -114,7 +115,7 @@ func countedIDs(c *command.Ctx, i int, errNumber, errTooFew string) [][]byte {
 
 // parseIDs parses stream IDs into a scratch slice, or replies with an error.
 func parseIDs(c *command.Ctx, args [][]byte) (ids []store.StreamID, ok bool) {
-	ids = scratchOf(c).ids[:0]
+	ids = slices.Grow(scratchOf(c).ids[:0], len(args))
 	for _, arg := range args {
 		id, ok := parseID(arg, 0, true)
 		if !ok {

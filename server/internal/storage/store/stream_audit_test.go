@@ -83,14 +83,14 @@ func auditRecords[T record](s *Stream, l *records[T], block func(*span)) error {
 	for i := range l.dir {
 		block(&l.dir[i].data)
 		c := l.chunk(&s.allocator, i)
-		if len(c) == 0 || len(c) > l.perChunk() || c[0].key().Less(l.dir[i].first) {
+		if len(c) == 0 || len(c) > l.perChunk() || keyOf(&c[0]).Less(l.dir[i].first) {
 			return fmt.Errorf("chunk %d has %d records, from %v on", i, len(c), l.dir[i].first)
 		}
 		for _, r := range c {
-			if n > 0 && !last.Less(r.key()) {
-				return fmt.Errorf("%v stands behind %v", r.key(), last)
+			if n > 0 && !last.Less(keyOf(&r)) {
+				return fmt.Errorf("%v stands behind %v", keyOf(&r), last)
 			}
-			last = r.key()
+			last = keyOf(&r)
 			n++
 		}
 	}

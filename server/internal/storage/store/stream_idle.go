@@ -16,8 +16,6 @@ type idleRecord struct {
 	id   StreamID
 }
 
-func (r idleRecord) key() StreamID { return r.rank }
-
 func (p pending) idleRecord() idleRecord {
 	r := idleRecord{rank: StreamID{Seq: p.serial}, id: p.id}
 	if p.consumer != noConsumer {

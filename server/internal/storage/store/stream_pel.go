@@ -4,6 +4,7 @@ import (
 	"iter"
 	"math"
 	"slices"
+	"sort"
 	"unsafe"
 )
 
@@ -23,13 +24,13 @@ type pending struct {
 // noConsumer is the consumer of an entry that XNACK has released.
 const noConsumer = math.MaxUint32
 
-func (p pending) key() StreamID  { return p.id }
-func (a StreamID) key() StreamID { return a }
-
+// record is a type whose first field is the key by which a list sorts it.
 type record interface {
-	key() StreamID
 	pending | StreamID | idleRecord
 }
+
+// keyOf returns a record's key. Unlike a method of T, it is inlined, and does not copy the record.
+func keyOf[T record](r *T) StreamID { return *(*StreamID)(unsafe.Pointer(r)) }
 
 const recordChunk = 4096 // maximum chunk size in bytes
 
@@ -94,17 +95,14 @@ func (l *records[T]) find(m *allocator, id StreamID) (at recordAt, found bool) {
 	}
 	n := len(l.dir) - 1
 	if id.Less(l.dir[n].first) {
-		n, found = slices.BinarySearchFunc(l.dir, id, func(d recordDir, id StreamID) int { return d.first.Compare(id) })
-		if !found {
-			n = max(0, n-1)
-		}
+		n = max(0, sort.Search(n, func(i int) bool { return id.Less(l.dir[i].first) })-1)
 	}
 	c := l.chunk(m, n)
-	if last := len(c) - 1; c[last].key().Less(id) { // fast path: most IDs are appended
+	if last := len(c) - 1; keyOf(&c[last]).Less(id) { // fast path: most IDs are appended
 		return recordAt{n, last + 1}, false
 	}
-	i, found := slices.BinarySearchFunc(c, id, func(r T, id StreamID) int { return r.key().Compare(id) })
-	return recordAt{n, i}, found
+	i := sort.Search(len(c), func(i int) bool { return !keyOf(&c[i]).Less(id) })
+	return recordAt{n, i}, keyOf(&c[i]) == id
 }
 
 // at returns the record at a position, or nil past the end.
@@ -136,20 +134,20 @@ func (l *records[T]) last(m *allocator) *T {
 
 // insert adds a record unless its ID exists, and reports whether it did.
 func (l *records[T]) insert(s *Stream, r T) bool {
-	at, found := l.find(&s.allocator, r.key())
+	at, found := l.find(&s.allocator, keyOf(&r))
 	if found {
 		return false
 	}
 	l.n++
 	if len(l.dir) == 0 {
-		l.grow(s, 0, r.key())
+		l.grow(s, 0, keyOf(&r))
 		l.put(s, at, r)
 		return true
 	}
 	if n := len(l.chunk(&s.allocator, at.chunk)); n == l.perChunk() {
 		if at.chunk == len(l.dir)-1 && at.i == n {
 			at = recordAt{at.chunk + 1, 0}
-			l.grow(s, at.chunk, r.key())
+			l.grow(s, at.chunk, keyOf(&r))
 		} else {
 			at = l.split(s, at)
 		}
@@ -167,8 +165,8 @@ func (l *records[T]) put(s *Stream, at recordAt, r T) {
 	c := l.chunk(&s.allocator, at.chunk)
 	copy(c[at.i+1:], c[at.i:])
 	c[at.i] = r
-	if r.key().Less(d.first) {
-		d.first = r.key()
+	if keyOf(&r).Less(d.first) {
+		d.first = keyOf(&r)
 	}
 }
 
@@ -183,7 +181,7 @@ func (l *records[T]) grow(s *Stream, i int, first StreamID) {
 func (l *records[T]) split(s *Stream, at recordAt) recordAt {
 	c := l.chunk(&s.allocator, at.chunk)
 	half := len(c) / 2
-	l.grow(s, at.chunk+1, c[half].key())
+	l.grow(s, at.chunk+1, keyOf(&c[half]))
 	size := int(unsafe.Sizeof(c[0]))
 	from, to := &l.dir[at.chunk].data, &l.dir[at.chunk+1].data
 	b := from.data(&s.allocator)

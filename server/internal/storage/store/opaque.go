@@ -26,7 +26,7 @@ func (ks *Keyspace) HadOpaque(t Type) bool { return ks.hadOpaque[t].Load() }
 // An undo log saves only the replaced bytes. The caller must hold the latch.
 func (ks *Keyspace) Splice(r Ref, it Item, from, to, n int) (Item, []byte) {
 	val := it.e.stored()
-	if n == to-from && it.sh.mu.undo == nil {
+	if n == to-from && it.sh.mu.undo.recordSplice(it.e, from, to, n) {
 		return it, val[from:to:to]
 	}
 	l := layoutOf(len(r.Key()), len(val)+n-(to-from), 0, it.e.flags()&(flagExpiry|flagKind))

@@ -45,6 +45,7 @@ type lifecycle struct {
 	planned      *ring.Map    // the target of the last rebalance
 	term         time.Duration
 	gone         map[ring.NodeID]bool // nodes that are gone or leaving for good
+	autoRemoved  int                  // number of automatic removals
 	tasks        []operatorTask
 
 	seen    *ring.Map // the map that altered is based on
@@ -313,11 +314,12 @@ func (l *lifecycle) checkHealthy() error {
 // checkRebalance runs a rebalance, and checks that the result is balanced and stable.
 func (l *lifecycle) checkRebalance() error {
 	l.planned = nil
+	autoRemoved := l.autoRemoved
 	l.rebalance()
 	if err := errors.Join(l.settle(), l.checkClusterSlots(true)); err != nil {
 		return err
 	}
-	if l.planned != nil && len(l.planned.Nodes) > len(l.Map.Nodes) { // an automatic removal has placed empty slots anew
+	if l.autoRemoved > autoRemoved { // a removal places empty slots anew
 		return l.checkRebalance()
 	}
 	weights, keyed := 0, make([]int, len(l.Map.Nodes))

@@ -212,6 +212,7 @@ func (l *lifecycle) autoRemove() error {
 		return nil
 	}
 	n := l.nodes[r.Node.ID]
+	l.autoRemoved++
 	l.note("%s is removed automatically: %s", name(n.id), r.Reason)
 	for i := range l.Map.Slots {
 		if slot, at := &l.Map.Slots[i], l.Map.IndexOf(n.id); slot.Primary == at || slot.IsInSync(at) {

@@ -13,7 +13,9 @@ import (
 var ErrAmbiguous = errors.New("KEEPTTL may be an option, or the value to compare with")
 
 // Differs reports whether ForClient may change a command of that name, which is in upper case.
-func Differs(name string) bool { return name == "SET" || name == "XADD" || name == "XTRIM" }
+func Differs(name string) bool {
+	return name == "SET" || name == "LSET" || name == "XADD" || name == "XTRIM"
+}
 
 // ForClient returns the equivalent of a command whose name is in upper case. It may modify args.
 func ForClient(args []string) ([]string, error) {
@@ -22,6 +24,8 @@ func ForClient(args []string) ([]string, error) {
 		return args, nil
 	case args[0] == "SET":
 		return withoutComparison(args)
+	case args[0] == "LSET":
+		return withNarrowIndex(args), nil
 	}
 	return withoutTrimLimit(args), nil
 }
@@ -57,6 +61,16 @@ func withoutComparison(args []string) ([]string, error) {
 		}
 	}
 	return set, nil
+}
+
+// withNarrowIndex gives LSET the index that the source has used. Redis since 7.2 and Valkey read only its low 32 bits,
+// but pass on all of them.
+func withNarrowIndex(args []string) []string {
+	const at = 2
+	if index, err := strconv.ParseInt(word(args, at), 10, 64); err == nil && index != int64(int32(index)) {
+		args[at] = strconv.Itoa(int(int32(index)))
+	}
+	return args
 }
 
 // withoutTrimLimit removes the LIMIT of XADD or XTRIM. A source replaces approximate trimming by its exact result, but

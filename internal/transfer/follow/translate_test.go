@@ -56,6 +56,8 @@ func TestTranslate(t *testing.T) {
 		"LSET l -2 x":                           unchanged,
 		"LSET l 4294967297 x":                   "LSET l 1 x",
 		"LSET l 9223372036854775807 x":          "LSET l -1 x",
+		"HPERSIST h any 1 f":                    "HPERSIST h FIELDS 1 f",
+		"HGETDEL h any 1 f":                     "HGETDEL h FIELDS 1 f",
 		"PFCOUNT a":                             unchanged,
 		"FLUSHALL":                              unchanged,
 		"PUBLISH a b":                           dropped,

@@ -12,22 +12,25 @@ import (
 // ErrAmbiguous is the error for a SET that has two readings.
 var ErrAmbiguous = errors.New("KEEPTTL may be an option, or the value to compare with")
 
-// Differs reports whether ForClient may change a command of that name, which is in upper case.
-func Differs(name string) bool {
-	return name == "SET" || name == "LSET" || name == "XADD" || name == "XTRIM"
+// rewrites has a function for each command that a source may write in a form that is not valid from a client.
+var rewrites = map[string]func(args []string) ([]string, error){
+	"SET":      withoutComparison,
+	"LSET":     withNarrowIndex,
+	"HGETDEL":  withFieldsKeyword,
+	"HPERSIST": withFieldsKeyword,
+	"XADD":     withoutTrimLimit,
+	"XTRIM":    withoutTrimLimit,
 }
+
+// Differs reports whether ForClient may change a command of that name, which is in upper case.
+func Differs(name string) bool { return rewrites[name] != nil }
 
 // ForClient returns the equivalent of a command whose name is in upper case. It may modify args.
 func ForClient(args []string) ([]string, error) {
-	switch {
-	case !Differs(args[0]):
-		return args, nil
-	case args[0] == "SET":
-		return withoutComparison(args)
-	case args[0] == "LSET":
-		return withNarrowIndex(args), nil
+	if rewrite := rewrites[args[0]]; rewrite != nil {
+		return rewrite(args)
 	}
-	return withoutTrimLimit(args), nil
+	return args, nil
 }
 
 // word returns an argument in upper case, or "" if there is none.
@@ -65,17 +68,26 @@ func withoutComparison(args []string) ([]string, error) {
 
 // withNarrowIndex gives LSET the index that the source has used. Redis since 7.2 and Valkey read only its low 32 bits,
 // but pass on all of them.
-func withNarrowIndex(args []string) []string {
+func withNarrowIndex(args []string) ([]string, error) {
 	const at = 2
 	if index, err := strconv.ParseInt(word(args, at), 10, 64); err == nil && index != int64(int32(index)) {
 		args[at] = strconv.Itoa(int(int32(index)))
 	}
-	return args
+	return args, nil
+}
+
+// withFieldsKeyword puts FIELDS after the key, where Valkey accepts any word.
+func withFieldsKeyword(args []string) ([]string, error) {
+	const at = 2
+	if len(args) > at {
+		args[at] = "FIELDS"
+	}
+	return args, nil
 }
 
 // withoutTrimLimit removes the LIMIT of XADD or XTRIM. A source replaces approximate trimming by its exact result, but
 // leaves the LIMIT, which replicas ignore and which is a syntax error from a client.
-func withoutTrimLimit(args []string) []string {
+func withoutTrimLimit(args []string) ([]string, error) {
 	for i := 2; i+1 < len(args); {
 		switch word(args, i) {
 		case "LIMIT":
@@ -84,7 +96,7 @@ func withoutTrimLimit(args []string) []string {
 			i++
 		case "MAXLEN", "MINID":
 			if args[i+1] == "~" {
-				return args
+				return args, nil
 			}
 			if args[i+1] == "=" {
 				i++
@@ -95,8 +107,8 @@ func withoutTrimLimit(args []string) []string {
 		case "IDMP":
 			i += 3
 		default: // the entry's ID
-			return args
+			return args, nil
 		}
 	}
-	return args
+	return args, nil
 }

@@ -196,7 +196,7 @@ func followable(args []string, acceptsAnyID bool) bool {
 	case "set":
 		return !has("keepttl") || !has("ifeq get") && !has("ifne get")
 	case "xadd", "xtrim":
-		return !has("minid") || !has("~") || !has("acked") && !has("delref")
+		return !has("~") || !has("acked") && (!has("minid") || !has("delref"))
 	case "xdelex":
 		return !has("delref")
 	case "georadius", "georadiusbymember", "geosearchstore": // the last digits depend on the math library
@@ -232,11 +232,13 @@ func TestSourceReplicatesInexactly(t *testing.T) {
 	host, port, _ := net.SplitHostPort(primary.addr)
 	replica.must("REPLICAOF", host, port)
 	replica.await("INFO replication", "master_link_status:up")
+	secondNode := "XADD s 5 a " + strings.Repeat("b", 5000) + "; XREADGROUP GROUP g c NOACK STREAMS s >; "
 	for write, read := range map[string]string{
 		"BITFIELD k OVERFLOW FAIL SET u2 100 9": "STRLEN k",     // pads the string, and is not replicated
 		"SET k v IFEQ get KEEPTTL GET":          "GET k",        // is replicated as IFEQ KEEPTTL
 		"XTRIM s MINID ~ 3 ACKED":               "XLEN s",       // is replicated with a threshold that trims less
 		"XTRIM s MINID ~ 3 DELREF":              "XLEN s",       // likewise
+		secondNode + "XTRIM s MAXLEN ~ 0 ACKED": "XLEN s",       // likewise
 		"XDELEX s DELREF IDS 1 4":               "XPENDING s g", // removes only references, and is not replicated
 	} {
 		for line := range strings.SplitSeq("FLUSHALL; SET k get; XADD s 1 a b; XADD s 2 a b; XADD s 3 a b; XADD s 4 a b; "+

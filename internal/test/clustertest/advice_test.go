@@ -162,7 +162,7 @@ func TestAdviceCompression(t *testing.T) {
 // There is no advice for new nodes, or for an even load on a full, evicting cache. Repeated CONFIG RESETSTAT must not
 // distort the recorded rates.
 func TestAdviceNothingWrong(t *testing.T) {
-	testenv.SoakOnly(t, "the advice depends on measured rates and latencies; server/internal/observe/advice tests its rules")
+	testenv.Timed(t, "the advice depends on measured rates and latencies; server/internal/observe/advice tests its rules")
 	c := adviceCluster(t, "--maxmemory", "4mb", "--maxmemory-policy", "allkeys-lru")
 	for _, n := range c.Nodes {
 		awaitAdvice(t, n, "", nil)
@@ -196,7 +196,7 @@ func TestAdviceNothingWrong(t *testing.T) {
 }
 
 func TestAdviceHotKeyAndSlot(t *testing.T) {
-	testenv.SoakOnly(t, "the advice depends on measured rates and latencies; server/internal/observe/advice tests its rules")
+	testenv.Timed(t, "the advice depends on measured rates and latencies; server/internal/observe/advice tests its rules")
 	parallel(t)
 	for kind, key := range map[string]func(i int) string{
 		"hot-key":  func(int) string { return "hot\x1b[2J" },
@@ -217,7 +217,7 @@ func TestAdviceHotKeyAndSlot(t *testing.T) {
 }
 
 func TestAdviceSlowCommands(t *testing.T) {
-	testenv.SoakOnly(t, "the advice depends on measured rates and latencies; server/internal/observe/advice tests its rules")
+	testenv.Timed(t, "the advice depends on measured rates and latencies; server/internal/observe/advice tests its rules")
 	c := adviceCluster(t)
 	sendEvenly(t, c.Nodes[0], 300, getAnyKey)
 	sendEvenly(t, c.Nodes[0], 10, func(int) []any {
@@ -231,7 +231,7 @@ func TestAdviceSlowCommands(t *testing.T) {
 
 // One node in turn gets all connections, is starved of CPU, hangs and dies. Each advice disappears with its cause.
 func TestAdviceAboutOneNode(t *testing.T) {
-	testenv.SoakOnly(t, "the advice depends on measured rates and latencies; server/internal/observe/advice tests its rules")
+	testenv.Timed(t, "the advice depends on measured rates and latencies; server/internal/observe/advice tests its rules")
 	c := adviceCluster(t, "--node-timeout", FailoverTimeout)
 	through, n := c.Nodes[0], c.Nodes[2]
 

@@ -19,7 +19,7 @@ import (
 // A scan for the biggest keys raises the clients' p99 by less than half. RINGCACHE_KEYS overrides the number of keys.
 // Rounds with and without a scan alternate, so that drift of the machine affects both.
 func TestBigKeysLatency(t *testing.T) {
-	testenv.SoakOnly(t, "asserts on latency")
+	testenv.Timed(t, "asserts on latency")
 	const rounds, batch = 5, 1000
 	keys, err := strconv.Atoi(cmp.Or(os.Getenv("RINGCACHE_KEYS"), "5000000"))
 	if err != nil || keys < 1 {

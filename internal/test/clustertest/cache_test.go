@@ -408,7 +408,7 @@ func BenchmarkCacheCluster(b *testing.B) {
 }
 
 func TestHotValueIsFast(t *testing.T) {
-	testenv.SoakOnly(t, "it measures time")
+	testenv.Timed(t, "it measures time")
 	hot, loopback := cacheReads(t)
 	near, far := testing.Benchmark(hot).NsPerOp(), testing.Benchmark(loopback).NsPerOp()
 	t.Logf("a read takes %d ns from the process, and %d ns over loopback", near, far)

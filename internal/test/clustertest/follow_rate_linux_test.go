@@ -12,7 +12,7 @@ import (
 
 // TestFollowRate logs how fast an import catches up with writes to random keys.
 func TestFollowRate(t *testing.T) {
-	testenv.SoakOnly(t, "it measures throughput")
+	testenv.Timed(t, "it measures throughput")
 	const writes, keys, pipeline = 300_000, 20_000, 1000
 	c := Start(t, Options{})
 	c.WaitBalanced()

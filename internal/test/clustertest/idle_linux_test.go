@@ -13,10 +13,7 @@ import (
 
 // Idle nodes rarely wake up, as measured by voluntary context switches.
 func TestIdleNodesSleep(t *testing.T) {
-	testenv.SoakOnly(t, "it measures wake-ups per second")
-	if testenv.Race {
-		t.Skip("the race detector has threads of its own")
-	}
+	testenv.Timed(t, "it measures wake-ups per second")
 	const span, most = 3 * time.Second, 2800 // per second over all nodes; 4400 without timer coalescing
 	c := Start(t, Options{Args: []string{"--node-timeout", defaultNodeTimeout}})
 	c.WaitBalanced()

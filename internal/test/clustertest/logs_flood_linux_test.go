@@ -77,7 +77,7 @@ func TestLogFloodKeepsMemory(t *testing.T) {
 // A million warnings per minute must not raise client latency, compared with the same script at a disabled log level.
 // The two alternate every second.
 func TestLogFloodLeavesClientsAlone(t *testing.T) {
-	testenv.SoakOnly(t, "it measures times")
+	testenv.Timed(t, "it measures times")
 	const each, every, turn, turns = 17, time.Millisecond, time.Second, 60
 	c := Start(t, Options{})
 	n := c.Nodes[0]

@@ -257,7 +257,7 @@ func startFull(t *testing.T) *Node {
 }
 
 func TestScrapeTime(t *testing.T) {
-	testenv.SoakOnly(t, "it measures time")
+	testenv.Timed(t, "it measures time")
 	n := startFull(t)
 	const scrapes = 101
 	var times []time.Duration
@@ -280,7 +280,7 @@ func TestScrapeTime(t *testing.T) {
 
 // TestScrapeThroughput compares the CPU time per request with and without a scrape every second.
 func TestScrapeThroughput(t *testing.T) {
-	testenv.SoakOnly(t, "it measures time")
+	testenv.Timed(t, "it measures time")
 	n := startFull(t)
 	const rounds, requests = 9, 2_000_000
 	var cost [2][]time.Duration // for each request: without scrapes, and with them

@@ -108,7 +108,7 @@ func TestSubscriberThatDoesNotRead(t *testing.T) {
 
 // Subscribers that do not read must not raise the latency of another subscriber.
 func TestLatencyWithStalledSubscribers(t *testing.T) {
-	testenv.SoakOnly(t, "it compares delays")
+	testenv.Timed(t, "it compares delays")
 	c := Start(t, Options{})
 	channel := keyOnPrimary(t, c, c.Nodes[0])
 	cl, good, body := c.Nodes[0].Client(), newRawClient(t, c.Nodes[1]), strings.Repeat("x", 2000)
@@ -239,7 +239,7 @@ func TestLongMessages(t *testing.T) {
 
 // Idle subscribers cost almost no CPU time.
 func TestIdleSubscribers(t *testing.T) {
-	testenv.SoakOnly(t, "it measures CPU time")
+	testenv.Timed(t, "it measures CPU time")
 	c := Start(t, Options{Args: []string{"--node-timeout", "1s"}})
 	c.WaitBalanced()
 	percent := func() float64 {

@@ -40,10 +40,7 @@ var expectedError = regexp.MustCompile(`can block on at most 4096 keys|too many 
 // TestScaling checks that no request's CPU time grows much faster than its number of keys, arguments or commands. It
 // counts the CPU time of all three nodes, replication and cleanup included. Subtests are named COMMAND/shape.
 func TestScaling(t *testing.T) {
-	testenv.SoakOnly(t, "it compares CPU times")
-	if testenv.Race {
-		t.Skip("the race detector changes what requests cost")
-	}
+	testenv.Timed(t, "it compares CPU times")
 	c := Start(t, Options{Args: []string{"--node-timeout", "30s", "--auto-colocate", "no", "--maxmemory", "2gb"}})
 	c.WaitBalanced()
 	s := &scaling{cluster: c, tag: remoteTag(t, c.Nodes[0])}

@@ -36,11 +36,21 @@ func currentTier() tier {
 // Soak reports whether this is a run of `make soak`: the machine is quiet, and tests may take long.
 func Soak() bool { return currentTier() == tierSoak }
 
-// SoakOnly skips the test outside `make soak`. Use it for tests that assert on elapsed time or run for minutes.
+// SoakOnly skips the test outside `make soak`. Use it for tests that run for minutes.
 func SoakOnly(t testing.TB, why string) {
 	t.Helper()
 	if !Soak() {
 		t.Skipf("only with %s=soak: %s", tierVariable, why)
+	}
+}
+
+// Timed is SoakOnly for a test that asserts on latency, throughput or CPU time. It also skips the test under the race
+// detector, whose own cost the test would measure.
+func Timed(t testing.TB, why string) {
+	t.Helper()
+	SoakOnly(t, why)
+	if Race {
+		t.Skip("not under the race detector: " + why)
 	}
 }
 

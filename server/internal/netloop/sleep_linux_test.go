@@ -17,10 +17,7 @@ import (
 // TestIdleLoopsSleep checks that an idle loop causes few context switches per tick, and lets sysmon sleep. Another
 // goroutine runs periodically, as in a real node, because that is what wakes sysmon.
 func TestIdleLoopsSleep(t *testing.T) {
-	testenv.SoakOnly(t, "it measures wake-ups per second")
-	if testenv.Race {
-		t.Skip("the race detector has threads of its own")
-	}
+	testenv.Timed(t, "it measures wake-ups per second")
 	const ticks, each = 10, 40 // about 33 switches per tick, and over 45 if sysmon stays awake
 	g, err := New(Options{Loops: 1})
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 // TestTimingIsCheap compares the cost of timing a command with the CPU time of a request, at pipeline depth 16. An
 // end-to-end comparison would be lost in noise.
 func TestTimingIsCheap(t *testing.T) {
-	testenv.SoakOnly(t, "it measures CPU time")
+	testenv.Timed(t, "it measures CPU time")
 	const depth, requests, mostPercent = 16, 1_000_000, 2
 	_, port, _ := net.SplitHostPort(nodetest.Start(t, 1, 1)[0].Addr)
 	used := func() (seconds float64) { // by this process, in which only the node is busy

@@ -27,7 +27,7 @@ func longestWait(c *nodetest.Client, line string, over func() bool) (worst time.
 // TestFlushDelaysNobody measures another client's latency while a million hashes are flushed and freed. Their field
 // TTLs make them tables.
 func TestFlushDelaysNobody(t *testing.T) {
-	testenv.SoakOnly(t, "it asserts on latency")
+	testenv.Timed(t, "it asserts on latency")
 	nd := nodetest.Start(t, 1, 1)[0]
 	c, other := nd.Client(t), nd.Client(t)
 	const keys, pipeline = 1_000_000, 1000

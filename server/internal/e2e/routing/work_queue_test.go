@@ -210,7 +210,7 @@ func TestContendedWorkTakesSlotLock(t *testing.T) {
 
 // TestCrowdOfLongReadsDelaysNobody measures another client's latency while 200 clients read a hash of 50,000 fields.
 func TestCrowdOfLongReadsDelaysNobody(t *testing.T) {
-	testenv.SoakOnly(t, "it asserts on latency")
+	testenv.Timed(t, "it asserts on latency")
 	nodes := nodetest.Start(t, 2, 1)
 	key, elsewhere := nodetest.KeyOn(0, 2, "h"), nodetest.KeyOn(0, 2, "elsewhere")
 	const size, clients = 50_000, 200

@@ -6,7 +6,6 @@ import (
 	"reflect"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -68,14 +67,13 @@ func backUpAndRestore(t *testing.T, valueMB int, o Options) (peakMB int64) {
 		}
 		return do(requests...)
 	}
-	before, file := summary(), filepath.Join(t.TempDir(), "dump.rdb")
+	before, file, peakOf := summary(), filepath.Join(t.TempDir(), "dump.rdb"), measurePeaks(t)
 	for _, args := range [][]string{{"backup", file}, {"restore", file, "--replace", "--verify"}} {
 		cmd, start := testenv.CommandContext(t.Context(), Tool(t, "cachectl"), append([]string{"-a", n.Addr()}, args...)...), time.Now()
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("%s: %v: %s", args[0], err, out)
 		}
-		state := cmd.ProcessState
-		rssMB := state.SysUsage().(*syscall.Rusage).Maxrss >> 10
+		state, rssMB := cmd.ProcessState, peakOf(cmd)
 		t.Logf("%s: peak RSS %d MB, CPU time %v, in %v", args[0], rssMB, state.UserTime()+state.SystemTime(), time.Since(start))
 		peakMB = max(peakMB, rssMB)
 	}

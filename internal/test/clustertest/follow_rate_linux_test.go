@@ -28,6 +28,7 @@ func TestFollowRate(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			source, random := startFollowed(t, testenv.Redis8), testenv.Rand(t)
+			peakOf := measurePeaks(t)
 			f := followAndVerify(t, c.Nodes[0], source.url())
 			f.catchUp(source)
 			f.cmd.Process.Signal(syscall.SIGSTOP)
@@ -45,7 +46,7 @@ func TestFollowRate(t *testing.T) {
 			f.catchUp(source)
 			t.Logf("%.0f writes/s; CPU time of all nodes: %v per write", writes/time.Since(start).Seconds(), (cpu()-before)/writes)
 			f.cutOver()
-			t.Logf("maximum RSS of cachectl: %d", f.cmd.ProcessState.SysUsage().(*syscall.Rusage).Maxrss)
+			t.Logf("peak RSS of cachectl: %d MB", peakOf(f.cmd))
 		})
 	}
 }

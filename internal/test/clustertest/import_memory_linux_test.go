@@ -23,8 +23,9 @@ func TestImportMemory(t *testing.T) {
 			s.must("APPEND", keys[i], string(piece))
 		}
 	}
+	peakOf := measurePeaks(t)
 	check := func(t *testing.T, f *follower) {
-		peak := f.cmd.ProcessState.SysUsage().(*syscall.Rusage).Maxrss >> 10
+		peak := peakOf(f.cmd)
 		if t.Logf("peak RSS: %d MB", peak); peak > valueMB+otherMB {
 			t.Errorf("that exceeds %d MB plus the largest value of %d MB", otherMB, valueMB)
 		}

@@ -21,7 +21,7 @@ type AutoPlan struct {
 	epoch   uint64              // of the map that it starts from
 	shares  map[ring.NodeID]int // the slots that each node would hold after a manual rebalance among the same nodes
 	partial bool                // Want omits moves that do not fit
-	inPlace bool                // Want leaves each node its number of copies
+	inPlace bool                // Want hardly changes any node's number of copies
 }
 
 // PlanAuto is PlanRebalance for a rebalance that nobody has asked for. It gives a demoted node no primary slots, and
@@ -50,7 +50,7 @@ func PlanAuto(s *State, mode AutoMode, costs *[ring.Slots]ring.Cost, all bool) (
 	if mode == AutoNo || !p.gains(s.Map, want) {
 		return plan, nil
 	}
-	plan.Want, plan.inPlace = want, slices.Equal(p.holdingsIn(s.Map).copies, p.holdingsIn(want).copies)
+	plan.Want, plan.inPlace = want, !differ(p.holdingsIn(s.Map).copies, p.holdingsIn(want).copies, gainMargin)
 	plan.Moves, err = ring.Plan(s.Map, want, costs)
 	return plan, err
 }
@@ -61,10 +61,12 @@ func (p *pass) gains(from, to *ring.Map) bool {
 	if p.crowding(to) < p.crowding(from) {
 		return true
 	}
-	margin := func(slots float64) float64 { return max(minImbalanceSlots, minGainRatio*slots) }
 	before, after := p.holdingsIn(from), p.holdingsIn(to)
-	return differ(before.primaries, after.primaries, margin) || differ(before.copies, after.copies, margin)
+	return differ(before.primaries, after.primaries, gainMargin) || differ(before.copies, after.copies, gainMargin)
 }
+
+// gainMargin returns by how many slots a node's holdings must change for that to count.
+func gainMargin(slots float64) float64 { return max(minImbalanceSlots, minGainRatio*slots) }
 
 // spareDemoted lets a replica of a slot's goal be its primary instead of a demoted node, and reports whether the goal
 // is feasible.

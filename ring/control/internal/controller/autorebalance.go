@@ -53,7 +53,7 @@ type round struct {
 	retryAt  time.Duration // Mono time
 	plans    int
 	settled  bool      // no plan would do better
-	prompt   bool      // the next plan continues one that has freed no memory, so it needs no new reports
+	prompt   bool      // the next plan continues one that has freed little memory, so it needs no new reports
 	last     *AutoPlan // nil before the first plan, and once a rebalance has done its moves
 }
 

@@ -57,6 +57,7 @@ var faultSchedules = []faultSchedule{
 var soakSchedules = []faultSchedule{
 	{"leaving primary supersedes no copy", "abcd full=50 repair=auto policy=allkeys-lru journals; fsync 250ms; run 9.75s; leave b; run 4s; distrust c ad; run 3.875s; delay c da 250ms; run 1.5s; leave a; run 750ms; shutdown c"},
 	{"chain of partial rebalances", "abcd full=80 policy=allkeys-lru; refuse b d; run 3.875s; syncs 5s; delay d bc 150ms; crash c; run 375ms; start c; stable"},
+	{"partial rebalances copy little", "abcde full=80 repair=auto journals; idle; drop c ea; run 625ms; lead a; cut eabd c; crash a; run 1s; start a; stable; heal; converges"},
 	{"target of a rebalance fills up", "abcde full=80 replicas=0; delay d eab 110ms; run 8.5s; rebalance; run 875ms; cut eabc d; run 375ms; join 0 b; run 1.5s; leave b; retire b; run 750ms; drop 0c a; run 4.625s; mend; converges"},
 	{"leader has not heard from a primary", "abcde full=95; cut ab c; run 375ms; lead e; crash e; run 250ms; start e; stable"},
 	{"rebalance right after a restart", "abcde full=95; shutdown b; run 500ms; start b; run 375ms; rebalance; run 3s; converges; intact"},

@@ -16,7 +16,6 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/ring"
 )
@@ -60,30 +59,6 @@ func startGiantCluster(t *testing.T, kind string) *giantCluster {
 		}
 	}
 	return g
-}
-
-// holders returns the primary of a key, followed by its replicas.
-func (g *giantCluster) holders(key string) (nodes []*Node) {
-	g.t.Helper()
-	ctx := context.Background()
-	asker, err := client.Dial(ctx, g.Nodes[0].Addr(), client.Options{})
-	if err != nil {
-		g.t.Fatal(err)
-	}
-	defer asker.Close()
-	ranges, err := asker.Slots(ctx)
-	if err != nil {
-		g.t.Fatal(err)
-	}
-	slot := int(ring.SlotOf([]byte(key)))
-	for _, r := range ranges {
-		if r.Start <= slot && slot <= r.End {
-			for _, m := range append([]client.SlotNode{r.Primary}, r.Replicas...) {
-				nodes = append(nodes, g.Nodes[slices.IndexFunc(g.Nodes, func(n *Node) bool { return n.IsAt(m.Addr) })])
-			}
-		}
-	}
-	return nodes
 }
 
 func longTimeoutClient(n *Node) *redis.Client {

@@ -250,37 +250,6 @@ func TestWaitForReplicas(t *testing.T) {
 	}
 }
 
-// replicaOf returns a replica of the key's slot.
-func replicaOf(t *testing.T, c *Cluster, key string) *Node {
-	t.Helper()
-	ctx := context.Background()
-	cl := c.Nodes[0].Client()
-	slot, err := cl.ClusterKeySlot(ctx, key).Result()
-	if err != nil {
-		t.Fatal(err)
-	}
-	slots, err := cl.ClusterSlots(ctx).Result() //nolint:staticcheck // it names the replicas
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, s := range slots {
-		if int(slot) < s.Start || int(slot) > s.End {
-			continue
-		}
-		replicas := s.Nodes[0].NetworkingMetadata["replicas"] // a single-slot range lists its replicas here
-		if len(s.Nodes) > 1 {
-			replicas = s.Nodes[1].ID
-		}
-		for i, id := range ids(t, c) {
-			if strings.HasPrefix(replicas, id) {
-				return c.Nodes[i]
-			}
-		}
-	}
-	t.Fatalf("slot %d has no replica", slot)
-	return nil
-}
-
 // With min-replicas-to-write, writes fail until enough replicas are in sync.
 func TestMinReplicas(t *testing.T) {
 	parallel(t)

@@ -4,15 +4,11 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
-
-	"github.com/ringcache/ringcache/client"
-	"github.com/ringcache/ringcache/ring"
 )
 
 // A forwarded 100 MB value crosses slow links without causing a failover, a dropped link or a lost write.
@@ -68,33 +64,4 @@ func TestLargeValuesOnSlowLinks(t *testing.T) {
 			}
 		})
 	}
-}
-
-// nodeWithout returns a node that is neither primary nor replica of key.
-func (c *Cluster) nodeWithout(key string) *Node {
-	c.t.Helper()
-	ctx := context.Background()
-	asker, err := client.Dial(ctx, c.Nodes[0].Addr(), client.Options{})
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	defer asker.Close()
-	ranges, err := asker.Slots(ctx)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	slot := int(ring.SlotOf([]byte(key)))
-	for _, r := range ranges {
-		if r.Start > slot || slot > r.End {
-			continue
-		}
-		have := append(r.Replicas, r.Primary)
-		for _, n := range c.Nodes {
-			if !slices.ContainsFunc(have, func(m client.SlotNode) bool { return n.IsAt(m.Addr) }) {
-				return n
-			}
-		}
-	}
-	c.t.Fatalf("all nodes have slot %d, or none", slot)
-	return nil
 }

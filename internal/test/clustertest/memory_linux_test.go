@@ -75,7 +75,8 @@ func wantWriteReply(t *testing.T, r *bufio.Reader) {
 func (l *memoryLoad) restingMB() float64 {
 	l.flush()
 	least, since := int64(math.MaxInt64), time.Now()
-	Eventually(l.t, time.Minute, "resident memory to settle", func() bool {
+	const patience = 10 * time.Minute // with millions of keys, Valkey's memory falls slowly for over a minute
+	Eventually(l.t, patience, "resident memory to settle", func() bool {
 		if now := rss(l.t, l.pid); now < least {
 			least, since = now, time.Now()
 		}

@@ -78,6 +78,17 @@ func (fn *Function) Value() Value { return Value{ref: &fn.object} }
 // Fill sets t[i]. The array part must already have at least i elements.
 func (t *Table) Fill(i int, v Value) { t.array[i-1] = v }
 
+// Reset makes t an empty table that refers to none of its former values. It keeps a small array for reuse.
+func (t *Table) Reset() {
+	const keptValues = 64
+	array := t.array[:cap(t.array)]
+	if len(array) > keptValues {
+		array = nil
+	}
+	clear(array)
+	*t = Table{object: object{kind: KindTable}, array: array[:0]}
+}
+
 // Strings returns list as a Lua array. It reuses old, a table from an earlier run, unless that is nil.
 func (st *State) Strings(old *Table, list [][]byte) *Table { return st.stringArray(old, list, false) }
 
@@ -96,8 +107,7 @@ func (st *State) stringArray(old *Table, list [][]byte, immutable bool) *Table {
 	if t == nil {
 		t = &Table{}
 	}
-	*t = Table{object: object{kind: KindTable}, array: t.array}
-	if cap(t.array) < len(list) || cap(t.array) > 64 {
+	if t.Reset(); cap(t.array) < len(list) {
 		t.array = make([]Value, len(list))
 	}
 	t.array = t.array[:len(list)]

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"strings"
 	"sync"
 	"testing"
@@ -30,6 +31,40 @@ func TestRunsAreIsolated(t *testing.T) {
 		eval(t, e, 2, c.leave)
 		if got := string(eval(t, e, 2, c.look)); got != c.want {
 			t.Errorf("after %s\n%s replies %q, not %q", c.leave, c.look, got, c.want)
+		}
+	}
+}
+
+// TestIdleStateHoldsNoValue matters because no limit of a node counts what an idle state holds.
+func TestIdleStateHoldsNoValue(t *testing.T) {
+	const size = 8 << 20
+	liveBytes := func() int {
+		var stats runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&stats)
+		return int(stats.HeapAlloc)
+	}
+	for _, source := range []string{
+		`return 1`,
+		`return #redis.pcall('SET', KEYS[1], ARGV[2])`,
+		`KEYS.x = ARGV[2] .. 'x'`,
+		`return ARGV[2]`,
+		`error(ARGV[2])`,
+	} {
+		for _, immutable := range []bool{false, true} {
+			e := New(Options{States: 1})
+			s, err := e.Compile([]byte(source))
+			if err != nil {
+				t.Fatal(err)
+			}
+			before := liveBytes()
+			r := &Request{Proto: 2, Caller: basicCaller{}, Immutable: immutable, Keys: [][]byte{{'k'}}, Args: [][]byte{{'a'}, make([]byte, size)}}
+			e.Run(t.Context(), nil, s, r)
+			*r = Request{}
+			if held := liveBytes() - before; held > size/2 {
+				t.Errorf("%s, immutable %v: %d bytes stay", source, immutable, held)
+			}
+			runtime.KeepAlive(e)
 		}
 	}
 }

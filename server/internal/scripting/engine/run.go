@@ -181,8 +181,11 @@ func (e *Engine) run(ctx context.Context, dst []byte, r *Request, name string, l
 		reply = st.reply(c, w, f(st, c))
 		return lua.Nil
 	})
-	if st.trim(); r.Immutable { // an idle state would pin the request
-		st.keys, st.args = nil, nil
+	st.trim()
+	for _, t := range [...]*lua.Table{st.keys, st.args} { // an idle state would pin their values
+		if t != nil {
+			t.Reset()
+		}
 	}
 	interrupted := false
 	if err != nil {

@@ -18,12 +18,12 @@ const (
 )
 
 // withLargeSlot calls test with a node that has the only copy of a slot, whose sync takes longer than handoffTimeout.
-func withLargeSlot(t *testing.T, test func(c *boottest.Cluster, n *boottest.Node, tag string)) {
+func withLargeSlot(t *testing.T, keys int, test func(c *boottest.Cluster, n *boottest.Node, tag string)) {
 	set := boottest.Settings{"appendonly": "no", "replicas": "0", "node-timeout": "2s", "shutdown-timeout": handoffTimeout.String()}
 	boottest.Run(t, 3, set, func(c *boottest.Cluster) {
 		n := c.Nodes[1]
 		tag, value := "{"+c.KeyOn("tag", n)+"}", strings.Repeat("v", 64<<10)
-		for i := range largeSlotKeys {
+		for i := range keys {
 			n.Want("+OK|", fmt.Sprint("SET ", tag, i, " ", value))
 		}
 		c.Links.SetLatency(100 * time.Millisecond) // a window of 1 MB moves 5 MB/s
@@ -33,7 +33,7 @@ func withLargeSlot(t *testing.T, test func(c *boottest.Cluster, n *boottest.Node
 
 func TestVirtualShutdownOutlastsTimeoutWhileCopying(t *testing.T) {
 	testenv.CheckOnly(t, "it boots whole nodes")
-	withLargeSlot(t, func(c *boottest.Cluster, n *boottest.Node, tag string) {
+	withLargeSlot(t, largeSlotKeys, func(c *boottest.Cluster, n *boottest.Node, tag string) {
 		began := time.Now()
 		n.Signal()
 		c.Await("the progress in another node's status", func() bool {
@@ -61,13 +61,14 @@ func TestVirtualShutdownOutlastsTimeoutWhileCopying(t *testing.T) {
 	})
 }
 
-// Each SWAPDB restarts the slot's full sync.
+// Each SWAPDB restarts the slot's full sync. One of them waits two seconds for the handoffs of the empty slots, so the
+// sync must take longer than that even with the largest window, which moves 20 MB/s.
 func TestVirtualShutdownEndsIfSyncRestartsForever(t *testing.T) {
 	testenv.CheckOnly(t, "it boots whole nodes")
-	withLargeSlot(t, func(c *boottest.Cluster, n *boottest.Node, _ string) {
+	withLargeSlot(t, 3*largeSlotKeys, func(c *boottest.Cluster, n *boottest.Node, _ string) {
 		n.Signal()
 		c.Await("the exit", func() bool {
-			boottest.Pause(time.Second)
+			boottest.Pause(300 * time.Millisecond)
 			n.Do("SWAPDB 0 1")
 			return n.HasExited()
 		})

@@ -67,7 +67,7 @@ func withoutComparison(args []string) ([]string, error) {
 }
 
 // withNarrowIndex gives LSET the index that the source has used. Redis since 7.2 and Valkey read only its low 32 bits,
-// but pass on all of them.
+// but replicate all 64.
 func withNarrowIndex(args []string) ([]string, error) {
 	const at = 2
 	if index, err := strconv.ParseInt(word(args, at), 10, 64); err == nil && index != int64(int32(index)) {

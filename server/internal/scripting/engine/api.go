@@ -114,7 +114,7 @@ func (st *state) buildCommand(c *lua.Call) (errMsg string) {
 	if len(c.Args) == 0 {
 		return "Please specify at least one argument for this redis lib call"
 	}
-	st.argv, st.numbers = st.argv[:0], st.numbers[:0]
+	st.trim()
 	size := 0
 	for _, v := range c.Args {
 		arg := noBytes
@@ -149,7 +149,9 @@ const (
 
 // trim releases the arguments of the last command.
 func (st *state) trim() {
-	if clear(st.argv); cap(st.argv) > idleArgs {
+	clear(st.argv)
+	st.argv, st.numbers = st.argv[:0], st.numbers[:0]
+	if cap(st.argv) > idleArgs {
 		st.argv, st.numbers = nil, nil
 	}
 }

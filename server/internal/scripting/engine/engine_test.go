@@ -47,24 +47,43 @@ func TestIdleStateHoldsNoValue(t *testing.T) {
 	for _, source := range []string{
 		`return 1`,
 		`return #redis.pcall('SET', KEYS[1], ARGV[2])`,
+		`redis.pcall('SET', KEYS[1], ARGV[2], nil) return redis.call('PING')`,
+		`redis.acl_check_cmd('SET', KEYS[1], ARGV[2]) return redis.call('PING')`,
 		`KEYS.x = ARGV[2] .. 'x'`,
 		`return ARGV[2]`,
 		`error(ARGV[2])`,
 	} {
-		for _, immutable := range []bool{false, true} {
+		for _, kind := range []string{"script", "script with immutable arguments", "function"} {
 			e := New(Options{States: 1})
 			s, err := e.Compile([]byte(source))
 			if err != nil {
 				t.Fatal(err)
 			}
+			l, err := e.Load(t.Context(), []byte("#!lua name=l\nredis.register_function('f', function(KEYS, ARGV) "+source+" end)"))
+			if err != nil {
+				t.Fatal(err)
+			}
 			before := liveBytes()
-			r := &Request{Proto: 2, Caller: basicCaller{}, Immutable: immutable, Keys: [][]byte{{'k'}}, Args: [][]byte{{'a'}, make([]byte, size)}}
-			e.Run(t.Context(), nil, s, r)
+			r := &Request{Proto: 2, Caller: basicCaller{}, Immutable: kind != "script", Keys: [][]byte{{'k'}}, Args: [][]byte{{'a'}, make([]byte, size)}}
+			if kind == "function" {
+				e.Call(t.Context(), nil, l.Functions[0], r)
+			} else {
+				e.Run(t.Context(), nil, s, r)
+			}
 			*r = Request{}
 			if held := liveBytes() - before; held > size/2 {
-				t.Errorf("%s, immutable %v: %d bytes stay", source, immutable, held)
+				t.Errorf("%s as a %s: %d bytes stay", source, kind, held)
 			}
 			runtime.KeepAlive(e)
+			runtime.KeepAlive(l)
+		}
+	}
+}
+
+func TestErrorMayBeAnArgumentTable(t *testing.T) {
+	for _, source := range []string{`KEYS.err = 'MY failure' error(KEYS)`, `ARGV.err = 'MY failure' error(ARGV)`} {
+		if got := string(eval(t, New(Options{}), 2, source)); !strings.HasPrefix(got, "-MY failure ") {
+			t.Errorf("%s returned %q", source, got)
 		}
 	}
 }

@@ -181,12 +181,6 @@ func (e *Engine) run(ctx context.Context, dst []byte, r *Request, name string, l
 		reply = st.reply(c, w, f(st, c))
 		return lua.Nil
 	})
-	st.trim()
-	for _, t := range [...]*lua.Table{st.keys, st.args} { // an idle state would pin their values
-		if t != nil {
-			t.Reset()
-		}
-	}
 	interrupted := false
 	if err != nil {
 		var e *lua.Error
@@ -196,6 +190,13 @@ func (e *Engine) run(ctx context.Context, dst []byte, r *Request, name string, l
 			w.Error(errorText(name, err))
 		}
 		reply = w.B
+	}
+	// An idle state would pin these values. The reply is complete by now, and an error may have been KEYS or ARGV.
+	st.trim()
+	for _, t := range [...]*lua.Table{st.keys, st.args} {
+		if t != nil {
+			t.Reset()
+		}
 	}
 	if st.held != nil {
 		st.logHeld()

@@ -86,7 +86,7 @@ func TestLargePostHandshakeMessage(t *testing.T) {
 }
 
 func TestRecordAllocations(t *testing.T) {
-	testenv.SkipUnderRace(t, "sync.Pool drops buffers")
+	testenv.CountsAllocations(t)
 	sc, cc := testenv.TLSConfigs()
 	server, client := codecs(t, sc, cc)
 	text, records, plain := make([]byte, 64), make([]byte, 0, 256), make([]byte, 0, 3*MaxRecord)

@@ -71,6 +71,15 @@ func SkipUnderRace(t testing.TB, why string) {
 	}
 }
 
+// CountsAllocations skips the test under the race detector, in every tier. There the compiler allocates more, and a
+// sync.Pool drops items at random.
+func CountsAllocations(t testing.TB) {
+	t.Helper()
+	if Race {
+		t.Skip("not under the race detector: it changes what is allocated")
+	}
+}
+
 // raceDivisor shortens repetitions under the race detector, which makes code about ten times slower.
 const raceDivisor = 4
 

@@ -161,7 +161,7 @@ func FuzzHLL(f *testing.F) {
 }
 
 func TestHLLDoesNotAllocate(t *testing.T) {
-	testenv.SkipUnderRace(t, "it counts allocations")
+	testenv.CountsAllocations(t)
 	c := hllCtx(t, 1000, 100_000)
 	for _, key := range []string{"1000", "100000"} {
 		n := 0

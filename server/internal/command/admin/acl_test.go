@@ -110,7 +110,7 @@ func tenPatterns(tb testing.TB, format string) *acl.User {
 }
 
 func TestAuthorizeDoesNotAllocate(t *testing.T) {
-	testenv.SkipUnderRace(t, "sync.Pool drops buffers")
+	testenv.CountsAllocations(t)
 	u := tenPatterns(t, "~k%d*")
 	for _, line := range []string{"get k9", "set k9 v get", "mset k1 v k2 v", "eval s 2 k1 k2", "publish c m", "psubscribe c*"} {
 		args := splitArgs(t, line)

@@ -45,7 +45,7 @@ func eachWorkload(t testing.TB, fn func(name string, run func())) {
 }
 
 func TestCommonCommandsDoNotAllocate(t *testing.T) {
-	testenv.SkipUnderRace(t, "sync.Pool drops items")
+	testenv.CountsAllocations(t)
 	eachWorkload(t, func(name string, run func()) {
 		if n := testing.AllocsPerRun(20, run); n > 0 && !strings.HasSuffix(name, "set-all") {
 			t.Errorf("%s: %v allocations", name, n)

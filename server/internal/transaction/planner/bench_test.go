@@ -41,7 +41,7 @@ func BenchmarkPlanMulti(b *testing.B) {
 }
 
 func TestPlanMultiAllocations(t *testing.T) {
-	testenv.SkipUnderRace(t, "it counts allocations")
+	testenv.CountsAllocations(t)
 	if n := testing.AllocsPerRun(100, planMulti(t)); n > 6 {
 		t.Errorf("%v allocations, want 6: the work, its calls, the round, two steps and the reply", n)
 	}

@@ -69,7 +69,14 @@ func hgetex(c *command.Ctx) {
 
 // rejectFieldValues is RejectReply for the values of fields. A call that deletes them returns each only once.
 func rejectFieldValues(c *command.Ctx, h *store.Hash, fields [][]byte, deletes bool) bool {
-	return h.Exists() && command.RejectReply(c, h.Item().Size()*len(fields), func() (bytes int) {
+	if !h.Exists() {
+		return false
+	}
+	most := h.Item().Size() * len(fields)
+	if deletes {
+		most = h.Item().Size() + len(fields)*command.ElementFraming
+	}
+	return command.RejectReply(c, most, func() (bytes int) {
 		seen := map[string]bool{}
 		for _, field := range fields {
 			if val, _ := h.Get(field); !seen[longcopy.UnsafeString(field)] {

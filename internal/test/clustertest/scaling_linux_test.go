@@ -155,9 +155,10 @@ func (s *scaling) measure(t *testing.T, r scalingRun, n int, request []byte) (ti
 		s.loaded[prefix] = true
 	}
 	s.stale = r.changes
-	before := s.settledCPU(t)
+	_, before := s.settledCPU(t)
 	refusal := s.send(t, request, r.expected)
-	return s.settledCPU(t) - before, refusal
+	after, _ := s.settledCPU(t)
+	return after - before, refusal
 }
 
 // prefix starts the keys of a shape and size. It has the same length for both sizes.
@@ -254,15 +255,18 @@ func (s *scaling) send(t *testing.T, commands []byte, expected *regexp.Regexp) (
 	return refusal
 }
 
-// settledCPU returns the CPU time of all nodes once they have finished their background work.
-func (s *scaling) settledCPU(t *testing.T) time.Duration {
+// settledCPU waits until the nodes have finished their background work. It returns the CPU time of all of them at that
+// moment, and at the end of the idle span that has shown it.
+func (s *scaling) settledCPU(t *testing.T) (finished, latest time.Duration) {
 	t.Helper()
-	const span, idle = 3 * time.Millisecond, 300 * time.Microsecond
+	// The kernel accounts for a thread that never blocks only at its ticks, which may be 10 ms apart. In a shorter span, a
+	// replica that is still applying the data can look idle.
+	const span, idle = 11 * time.Millisecond, 500 * time.Microsecond
 	for last, began := s.cpu(t), time.Now(); ; {
 		<-time.After(span)
 		now := s.cpu(t)
 		if now-last < idle || time.Since(began) > replyTimeout {
-			return now
+			return last, now
 		}
 		last = now
 	}

@@ -259,8 +259,8 @@ func (s *scaling) send(t *testing.T, commands []byte, expected *regexp.Regexp) (
 // moment, and at the end of the idle span that has shown it.
 func (s *scaling) settledCPU(t *testing.T) (finished, latest time.Duration) {
 	t.Helper()
-	// The kernel accounts for a thread that never blocks only at its ticks, which may be 10 ms apart. In a shorter span, a
-	// replica that is still applying the data can look idle.
+	// The kernel accounts for a thread that never blocks only at its ticks, which may be 10 ms apart. In a shorter
+	// span, a replica that is still applying the data can look idle.
 	const span, idle = 11 * time.Millisecond, 500 * time.Microsecond
 	for last, began := s.cpu(t), time.Now(); ; {
 		<-time.After(span)

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"strconv"
 	"testing"
+	"testing/synctest"
 
 	redisoracle "github.com/ringcache/ringcache/internal/test/oracle"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
@@ -69,10 +70,8 @@ func TestOutOfMemoryAsRedis(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				got := cl.do(words(line)...)
-				for cl.nodes[0].needsTxn { // on a busy machine a script may exceed its budget and roll back
-					got = cl.do(words(line)...)
-				}
+				var got []byte
+				synctest.Test(t, func(*testing.T) { got = cl.do(words(line)...) }) // so that no script runs out of time
 				if string(got) != string(want) {
 					t.Errorf("%v, RESP%d, %s: %q, Redis says %q", policy, proto, line, got, want)
 				}

@@ -123,7 +123,7 @@ func TestGrowthBeyondMaxMemory(t *testing.T) {
 	cl, node := newTightCluster(t)
 	node.limit, node.free = 16<<20, 1<<40
 	wantReply(t, cl, "SETBIT visitors 4000000000 1", "-"+resp.ErrOOM)
-	if got := cl.eval("return redis.pcall('SETBIT', KEYS[1], 4000000000, 1)", "1", "visitors"); !strings.HasPrefix(got, "-OOM") {
+	if got := cl.evalUntimed(t, "return redis.pcall('SETBIT', KEYS[1], 4000000000, 1)", "1", "visitors"); !strings.HasPrefix(got, "-OOM") {
 		t.Errorf("in a script: %q", got)
 	}
 }
@@ -253,7 +253,7 @@ func TestMaxMemoryDoesNotSplitTransactions(t *testing.T) {
 		"redis.call('SET', KEYS[1], '') " + setbit,
 		"#!lua flags=allow-oom\n" + setbit,
 	} {
-		if got := newRoomyCluster(t, 1<<20).evalOnLoop(script, "1", "k"); got != ":0\r\n" {
+		if got := newRoomyCluster(t, 1<<20).evalUntimed(t, script, "1", "k"); got != ":0\r\n" {
 			t.Errorf("%q: %q", script, got)
 		}
 	}

@@ -20,13 +20,14 @@ func TestWideScriptBudget(t *testing.T) {
 		name, script  string
 		keys          []string
 		peers, onLoop bool
+		endless       bool // only the clock stops it
 		maxMemory     int64
 	}{
 		{name: "all slots", script: allSlots + large + write, onLoop: true},
 		{name: "declared slots", script: large + write, keys: declared, onLoop: true},
 		{name: "with peers", script: write + allSlots + large, peers: true},
 		{name: "one slot", script: "for i = 1, 5000 do redis.call('incr', '{a}' .. i) end " + large},
-		{name: "endless", script: write + "for i = 1, 100 do redis.call('incr', i) end while true do end"},
+		{name: "endless", script: write + "for i = 1, 100 do redis.call('incr', i) end while true do end", endless: true},
 		{name: "too much garbage", script: write + allSlots + large + "for i = 1, 10 do local t = s .. i end"},
 		{name: "too many writes", script: allSlots + large + "for i = 1, 10 do redis.call('set', 'a', s) end"},
 		{name: "unbounded write", script: write + allSlots + large + "redis.call('setrange', 'a', 1e6, 'x')"},
@@ -41,9 +42,10 @@ func TestWideScriptBudget(t *testing.T) {
 		if args == nil {
 			args = []string{"0"}
 		}
-		// A run that is preempted before its first slots restarts. Another source avoids the hint that this leaves.
-		for try := 0; try == 0 || tc.onLoop && c.needsTxn && try < 100; try++ {
-			cl.eval(tc.script+"-- "+strconv.Itoa(try), args...)
+		if tc.endless {
+			cl.eval(tc.script, args...)
+		} else {
+			cl.evalUntimed(t, tc.script, args...)
 		}
 		onLoop, want := !c.needsTxn, ":0\r\n"
 		if tc.onLoop {

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/ringcache/ringcache/server/internal/scripting/engine"
@@ -20,14 +21,11 @@ func (cl *cluster) eval(script string, args ...string) string {
 	return string(cl.do(all...))
 }
 
-// evalOnLoop is eval for a short script. It retries if a busy machine makes the script exceed its budget.
-func (cl *cluster) evalOnLoop(script string, args ...string) string {
-	sink := cl.sinks[0]
-	for before := len(sink.effects); ; sink.effects = sink.effects[:before] {
-		if reply := cl.eval(script, args...); !cl.nodes[0].needsTxn {
-			return reply
-		}
-	}
+// evalUntimed is eval in virtual time, where even the slowest machine stays within a script's time budget.
+func (cl *cluster) evalUntimed(t *testing.T, script string, args ...string) (reply string) {
+	t.Helper()
+	synctest.Test(t, func(*testing.T) { reply = cl.eval(script, args...) })
+	return reply
 }
 
 // Covers allowed and forbidden calls from scripts.
@@ -60,7 +58,7 @@ func TestScriptCalls(t *testing.T) {
 		{"return", []string{"0"}, "$-1\r\n"},
 		{"return }", []string{"0"}, "-ERR Error compiling script (new function): user_script:1: unexpected symbol near '}'\r\n"},
 	} {
-		got := cl.evalOnLoop(c.script, c.args...)
+		got := cl.evalUntimed(t, c.script, c.args...)
 		if c.want != "-" && got != c.want {
 			t.Errorf("%s %v\n got %q\nwant %q", c.script, c.args, got, c.want)
 		}
@@ -69,7 +67,7 @@ func TestScriptCalls(t *testing.T) {
 
 func TestScriptEffects(t *testing.T) {
 	cl := newCluster(1)
-	cl.evalOnLoop("redis.call('set', KEYS[1], 1) redis.call('incr', KEYS[1]) redis.call('get', KEYS[1]) redis.call('lpush', 'other', 'x')", "1", "a")
+	cl.evalUntimed(t, "redis.call('set', KEYS[1], 1) redis.call('incr', KEYS[1]) redis.call('get', KEYS[1]) redis.call('lpush', 'other', 'x')", "1", "a")
 	var got []string
 	for _, e := range cl.sinks[0].effects {
 		got = append(got, strings.ToLower(e.String()))
@@ -82,7 +80,7 @@ func TestScriptEffects(t *testing.T) {
 // A script that exceeds its budget must roll back completely, and ask for a restart.
 func TestScriptBudget(t *testing.T) {
 	cl := newCluster(1)
-	cl.evalOnLoop("return redis.call('set', KEYS[1], 5)", "1", "a")
+	cl.evalUntimed(t, "return redis.call('set', KEYS[1], 5)", "1", "a")
 	cl.sinks[0].effects = nil
 	c := cl.nodes[0]
 	for _, script := range []string{
@@ -96,7 +94,7 @@ func TestScriptBudget(t *testing.T) {
 			t.Errorf("%s has left %q", script, got)
 		}
 	}
-	if got := cl.evalOnLoop("return redis.call('incr', KEYS[1])", "1", "a"); got != ":6\r\n" {
+	if got := cl.evalUntimed(t, "return redis.call('incr', KEYS[1])", "1", "a"); got != ":6\r\n" {
 		t.Errorf("after that: %q", got)
 	}
 }
@@ -134,7 +132,7 @@ func TestScriptsShareABudget(t *testing.T) {
 	cl := newCluster(1)
 	c := cl.nodes[0]
 	c.KS = store.New(store.Options{Hash: testHash, Sink: slowSink{}})
-	cl.evalOnLoop("return 1", "0")
+	cl.evalUntimed(t, "return 1", "0")
 	if got := cl.execOf(t, []string{"INCR", "a"}, []string{"EVAL", "return 1", "1", "a"}); got != "" || !c.needsTxn || cl.text("EXISTS a") != ":0\r\n" {
 		t.Errorf("got %q", got)
 	}

@@ -11,9 +11,10 @@ import (
 //   - The hash ring assigns runs of slots (runLength), and slots move in runs.
 //   - Only replica counts matter for balance, so arrange gives adjacent slots the same replicas.
 //   - Skewed loads require moving single slots, but each new border has a price, and their number is limited.
-//   - If a map has too many ranges anyway, defragment first merges the lightest ones into their neighbours.
+//   - If a map has too many ranges anyway, defragment first merges the lightest ones into their neighbours. If only
+//     empty slots may move, absorbShortRanges does.
 
-// maxRanges returns the desired limit on slot ranges. With the 25% extra that defragment tolerates, CLUSTER SLOTS has
+// maxRanges returns the desired limit on slot ranges. With the 25% extra that isFragmented tolerates, CLUSTER SLOTS has
 // at most 100 ranges and 20 KB per node.
 func maxRanges(nodes, replicas int) int {
 	return nodes * min(80, 160/(1+replicas))
@@ -279,13 +280,21 @@ func sameNodes(a, b *Slot) bool {
 		(a.Replicas == b.Replicas || replicaSetOf(a.Copies()) == replicaSetOf(b.Copies()))
 }
 
-// defragment merges the lightest ranges into their neighbours if m has over 5/4 of most ranges, until 2/3 of most
-// remain. Target then balances the result as usual.
+// isFragmented reports whether m has over 5/4 of most ranges.
+func (m *Map) isFragmented(most int) bool {
+	ranges := 1
+	for slot := 1; slot < Slots; slot++ {
+		if !sameNodes(&m.Slots[slot], &m.Slots[slot-1]) {
+			ranges++
+		}
+	}
+	return ranges > most*5/4
+}
+
+// defragment merges the lightest ranges into their neighbours, until 2/3 of most remain. Target then balances the
+// result as usual.
 func defragment(m *Map, most int, weights []float64) *Map {
 	list := spans(m, weights)
-	if len(list) <= most*5/4 {
-		return m
-	}
 	m = m.clone()
 	for few := most * 2 / 3; len(list) > few; {
 		// Merge the lightest few per round, each into the neighbour that shares more nodes, or else the lighter one.

@@ -1,9 +1,40 @@
 package ring
 
 import (
+	"math"
 	"math/rand/v2"
 	"testing"
+
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
+
+// TestPlacementKeepsBalance checks that placing the empty slots again leaves a rebalanced map balanced. With a few
+// hundred keys, a node that has returned holds much of its share in short empty ranges between other nodes' keys.
+func TestPlacementKeepsBalance(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(testenv.Iterations(500, 8)) {
+		r := rand.New(rand.NewPCG(seed, 1))
+		nodes, replicas, keys := 3+r.IntN(4), r.IntN(3), 200+r.IntN(2000)
+		costs, free := new([Slots]Cost), allSlots()
+		for range keys {
+			slot := uint16(r.IntN(Slots))
+			costs[slot] = Cost{Keys: 1, Bytes: 1 + int64(100*r.ExpFloat64()), Ops: r.ExpFloat64()}
+			free.Remove(slot)
+		}
+		drain := Goal{Replicas: replicas, Exclude: func(i Index) bool { return i == 1 }}
+		place := Goal{Replicas: replicas, Free: free, Pinned: true}
+		rebalance := Goal{Replicas: replicas, Free: free, Costs: costs}
+		m := settledMap(t, testMembers(seed, nodes), replicas)
+		for _, goal := range []Goal{drain, place, rebalance, place} {
+			m = allSynced(must(Target(m, goal))(t))
+		}
+		for i, count := range m.Counts() {
+			if math.Abs(float64(count.Primaries*nodes)/Slots-1) > 0.05 {
+				t.Errorf("seed %d: with %d keys, node %d of %d has %d primary slots", seed, keys, i, nodes, count.Primaries)
+			}
+		}
+	}
+}
 
 // TestEmptySlotMovesRespectRangeLimit checks that moving empty slots respects the range limit, and that long ranges
 // still move.

@@ -102,11 +102,12 @@ func (t *target) solveFrom(m *Map) {
 	cur := t.cur
 	t.cur, t.primary, t.holders = ordered(m), make([]Index, Slots), make([][]Index, Slots)
 	t.chooseSuccessors()
-	switch {
+	switch most := maxRanges(len(t.node), t.goal.Replicas); {
+	case !t.cur.isFragmented(most): // merging ranges costs moves, and may undo a rebalance
 	case t.goal.Pinned:
 		t.cur = t.cur.absorbShortRanges(&t.short, t.usable)
 	case !t.hasSuccessors:
-		t.cur = defragment(t.cur, maxRanges(len(t.node), t.goal.Replicas), t.slotWeights())
+		t.cur = defragment(t.cur, most, t.slotWeights())
 	}
 	t.choosePrimaries()
 	t.chooseReplicas()

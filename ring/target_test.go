@@ -189,7 +189,7 @@ func fewestMovesFragment(t *testing.T, m *Map, goal Goal) bool {
 	first := must(newTarget(m, goal))(t)
 	first.solveFrom(m)
 	balanced := ordered(synced(first.result()))
-	return defragment(balanced, maxRanges(len(first.node), goal.Replicas), first.slotWeights()) != balanced
+	return balanced.isFragmented(maxRanges(len(first.node), goal.Replicas))
 }
 
 // TestTargetInvariants checks Target while random nodes join, drain and change weight.

@@ -21,6 +21,7 @@ func TestBackupOfLargeValues(t *testing.T) {
 
 func TestBackupOfGigabyteValues(t *testing.T) {
 	testenv.SoakOnly(t, "it needs 5 GB of memory and 12 GB of disk")
+	testenv.MeasuresMemory(t)
 	if peakMB := backUpAndRestore(t, 1024, Options{Nodes: 1, Args: []string{"--node-timeout", "30s"}}); peakMB >= 200 {
 		t.Errorf("cachectl took %d MB", peakMB)
 	}

@@ -125,9 +125,7 @@ func startContainers(t *testing.T, nodes int, size containerSize, flags ...strin
 // startContainersOf is startContainers for a cluster that has its options, but no node yet.
 func startContainersOf(t *testing.T, cluster *Cluster, nodes int, size containerSize) *containers {
 	t.Helper()
-	if testenv.Race {
-		t.Skip("the race detector multiplies the memory of a node")
-	}
+	testenv.MeasuresMemory(t)
 	ctx, exceeded := context.WithCancel(t.Context())
 	t.Cleanup(exceeded)
 	c := &containers{Cluster: cluster, size: size, ctx: ctx, exceeded: exceeded}

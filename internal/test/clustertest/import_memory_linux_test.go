@@ -11,6 +11,7 @@ import (
 // TestImportMemory checks that cachectl holds one large value at a time, and only once.
 func TestImportMemory(t *testing.T) {
 	testenv.SoakOnly(t, "it needs 3 GB of memory")
+	testenv.MeasuresMemory(t)
 	const valueMB, otherMB = 128, 128
 	source, node := startFollowedCluster(t, testenv.Redis7), Start(t, Options{Nodes: 1}).Nodes[0]
 	keys := []string{"b", "c", "a"} // one on each primary

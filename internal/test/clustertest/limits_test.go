@@ -51,9 +51,7 @@ const (
 // TestIdleConnections: 10,000 connections that have each been used once cost less than 4 KB each.
 func TestIdleConnections(t *testing.T) {
 	parallel(t)
-	if testenv.Race {
-		t.Skip("the race detector's shadow memory is not what is measured")
-	}
+	testenv.MeasuresMemory(t)
 	raiseFileLimit(t, idleConns+1000)
 	n, c := startSingle(t, "--maxclients", "20000")
 	before := rss(t, n.PID())

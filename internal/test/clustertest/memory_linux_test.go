@@ -136,6 +136,7 @@ func sweepSizes() []int {
 // It takes about half an hour; -run selects shapes, as in 'TestMemoryBesideValkey/string/8200$'.
 func TestMemoryBesideValkey(t *testing.T) {
 	testenv.SoakOnly(t, "it writes 256 MB for each of 150 shapes")
+	testenv.MeasuresMemory(t)
 	compare := func(name string, fill func(*memoryLoad)) {
 		t.Run(name, func(t *testing.T) {
 			growth := func(addr string) float64 {
@@ -166,6 +167,7 @@ func TestMemoryBesideValkey(t *testing.T) {
 // resident memory must never be over a tenth of maxmemory above what it was when the cache became full.
 func TestMemoryUnderChurn(t *testing.T) {
 	testenv.SoakOnly(t, "it writes 10 GB")
+	testenv.MeasuresMemory(t)
 	const limitMB = 512
 	node := Start(t, Options{Nodes: 1, Args: []string{"--maxmemory", fmt.Sprint(limitMB, "mb"), "--maxmemory-policy", "allkeys-lru"}}).Nodes[0]
 	l, rnd := newMemoryLoad(t, node.Addr()), rand.New(rand.NewPCG(testenv.Seed(t), 1))

@@ -80,6 +80,15 @@ func CountsAllocations(t testing.TB) {
 	}
 }
 
+// MeasuresMemory skips a test that limits or asserts on resident memory under the race detector, in every tier. Its
+// shadow memory is several times as large as the heap.
+func MeasuresMemory(t testing.TB) {
+	t.Helper()
+	if Race {
+		t.Skip("not under the race detector: it multiplies resident memory")
+	}
+}
+
 // raceDivisor shortens repetitions under the race detector, which makes code about ten times slower.
 const raceDivisor = 4
 

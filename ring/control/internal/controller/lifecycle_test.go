@@ -348,16 +348,29 @@ func (l *lifecycle) checkRebalance() error {
 		if err != nil {
 			return err
 		}
-		if n := len(since.Moves); n > 0 {
-			return fmt.Errorf("%v: %d slots are elsewhere than the rebalance has put them, the first so: %+v", l.Now, n, since.Moves[0])
+		if moves := slices.DeleteFunc(since.Moves, l.isIrreplaceable); len(moves) > 0 {
+			return fmt.Errorf("%v: %d slots are elsewhere than the rebalance has put them, the first so: %+v", l.Now, len(moves), moves[0])
 		}
 	}
 	_, moves, err := l.plan(l.newPass())
-	if err == nil && len(moves) > 0 {
+	if moves = slices.DeleteFunc(moves, l.isIrreplaceable); err == nil && len(moves) > 0 {
 		keyed := slices.DeleteFunc(slices.Clone(moves), func(m ring.Move) bool { return !slices.Contains(l.slots, m.Slot) })
 		err = fmt.Errorf("%v: another rebalance would move %d slots, %d of them with keys, the first so: %+v", l.Now, len(moves), len(keyed), moves[0])
 	}
 	return err
+}
+
+// isIrreplaceable reports whether a move concerns only replicas on stopped nodes, while too few nodes run to take their
+// place. A plan omits those replicas, but the controller keeps them: see pass.reached.
+func (l *lifecycle) isIrreplaceable(m ring.Move) bool {
+	runs := func(i ring.Index) bool { return l.nodes[l.Map.ID(i)].on() }
+	places := 0
+	for i := range l.Map.Nodes {
+		if runs(ring.Index(i)) && !l.Map.Nodes[i].Draining {
+			places++
+		}
+	}
+	return places <= l.Replicas && !m.Moved() && !slices.ContainsFunc(slices.Concat(m.Add, m.Drop), runs)
 }
 
 // exactRanges returns the ranges of CLUSTER SLOTS before shortening.

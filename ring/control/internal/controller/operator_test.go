@@ -214,8 +214,11 @@ func (l *lifecycle) autoRemove() error {
 	n := l.nodes[r.Node.ID]
 	l.autoRemoved++
 	l.note("%s is removed automatically: %s", name(n.id), r.Reason)
+	at := l.Map.IndexOf(n.id)
 	for i := range l.Map.Slots {
-		if slot, at := &l.Map.Slots[i], l.Map.IndexOf(n.id); slot.Primary == at || slot.IsInSync(at) {
+		slot := &l.Map.Slots[i]
+		hasLastCopy := slot.IsInSync(at) && l.nodes[l.Map.ID(slot.Primary)].data[i] < l.acked[uint16(i)]
+		if slot.Primary == at || hasLastCopy {
 			return fmt.Errorf("%v: %s is removed with the data of slot %d", l.Now, name(n.id), i)
 		}
 	}

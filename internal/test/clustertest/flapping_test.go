@@ -10,6 +10,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 )
 
 // A flapping node does not get its slots back immediately, and the leader logs that. No key is lost, and a restart ends
@@ -31,14 +32,14 @@ func TestFlappingNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	has := func(st *Status) bool { return statusOf(st, flapping).PrimarySlots > 0 }
+	timeout, _ := time.ParseDuration(FailoverTimeout)
 	for outage := 1; outage <= 3; outage++ {
 		flapping.Signal(syscall.SIGSTOP)
 		c.WaitStatus(others[0], "the failover", func(st *Status) bool { return !has(st) && statusOf(st, flapping).State == "down" })
 		flapping.Signal(syscall.SIGCONT)
 		if outage > 1 {
-			Eventually(t, readyTimeout, "a line in the leader's log", func() bool {
-				return strings.Contains(others[0].Log()+others[1].Log(), fmt.Sprintf("node=%s times=%d for=%ds", flapping.Addr(), outage, 20*(outage-1)))
-			})
+			line := fmt.Sprintf("node=%s times=%d for=%v", flapping.Addr(), outage, 10*timeout<<(outage-2))
+			Eventually(t, readyTimeout, "a line in the leader's log", func() bool { return strings.Contains(others[0].Log()+others[1].Log(), line) })
 		}
 		c.WaitStatus(others[0], "all replicas and, after the first outage, primary slots", func(st *Status) bool {
 			if outage > 1 && has(st) {

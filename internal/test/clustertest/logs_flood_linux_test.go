@@ -60,7 +60,7 @@ func TestLogFloodKeepsMemory(t *testing.T) {
 	after := [2]int{anonymousKB(t, peer), anonymousKB(t, n)}
 	t.Logf("%d lines in %v; the node had %d kB before, %d after a tenth, %d after all; its peer %d and %d",
 		lines, time.Since(began).Round(time.Millisecond), idle, before[1], after[1], before[0], after[0])
-	if after[0]-before[0] > mostKB || after[1]-before[1] > mostKB {
+	if max(after[0]-before[0], after[1]-before[1]) > mostKB && !testenv.Race { // whose shadow memory is resident too
 		t.Errorf("memory has grown by more than %d kB", mostKB)
 	}
 	last := fmt.Sprintf("its line %d\n", lines-1)

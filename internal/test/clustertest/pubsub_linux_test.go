@@ -96,7 +96,8 @@ func TestSubscriberThatDoesNotRead(t *testing.T) {
 			t.Logf("%d MB were published, and the node has grown by %d MB", sent>>20, most>>10)
 			// a slow publisher stays near the soft limit
 			least := map[string]int{"hard": limit, "soft": limit / 2}[name]
-			if sent < least || most<<10 > 2*limit {
+			tooLarge := most<<10 > 2*limit && !testenv.Race // whose shadow memory is resident too
+			if sent < least || tooLarge {
 				t.Errorf("the limit is %d MB", limit>>20)
 			}
 			if got, err := io.Copy(io.Discard, deaf.r); got >= int64(sent) || os.IsTimeout(err) {

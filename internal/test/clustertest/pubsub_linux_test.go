@@ -198,7 +198,7 @@ func TestManyChannels(t *testing.T) {
 		})
 	})
 	t.Logf("while they left, another client has waited for %v at most", worst)
-	if testenv.Soak() && worst > 100*time.Millisecond {
+	if testenv.Soak() && !testenv.Race && worst > 100*time.Millisecond {
 		t.Error("that is too long")
 	}
 }

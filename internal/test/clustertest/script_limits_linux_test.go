@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // badScripts must fail with an error that contains want. The test kills the infinite loop.
@@ -63,7 +65,8 @@ func TestBadScripts(t *testing.T) {
 		slices.Sort(waits)
 		err, p99 := <-ended, waits[len(waits)*99/100]
 		t.Logf("%s: p99 %v, longest %v of %d reads; %d MB; %.60v", bad.name, p99, waits[len(waits)-1], len(waits), peak>>20, err)
-		if err == nil || !strings.Contains(err.Error(), bad.want) || peak > badScriptBytes || p99 > badScriptP99 {
+		tooCostly := (peak > badScriptBytes || p99 > badScriptP99) && !testenv.Race // which adds to both
+		if err == nil || !strings.Contains(err.Error(), bad.want) || tooCostly {
 			t.Errorf("%s: want an error with %q, at most %d MB, and a p99 of at most %v", bad.name, bad.want, badScriptBytes>>20, badScriptP99)
 		}
 	}

@@ -259,7 +259,7 @@ func TestUnauthenticatedFlood(t *testing.T) {
 
 // This is TestUnauthenticatedFlood at full scale, with a latency limit.
 func TestUnauthenticatedFloodAtScale(t *testing.T) {
-	longRunOnly(t, "it measures waits")
+	testenv.Timed(t, "it measures waits")
 	raiseFileLimit(t, 19_000)
 	const all, files, look = 17_500, 20_000, 15 * time.Second // keeps about ten thousand connected
 	c := startWithFileLimit(t, files, "--maxclients", strconv.Itoa(all))

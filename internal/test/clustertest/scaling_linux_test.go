@@ -27,7 +27,8 @@ const (
 
 	// A garbage collection can cost more than a request, and rarely hits a single small one. So a suspect request is
 	// measured again, in rounds of one large request and the same input in small ones, and the averages are compared.
-	maxRounds    = 8
+	// Averages of eight rounds can still be a third too high.
+	maxRounds    = 40
 	roundsBudget = 20 * time.Second // of CPU time, for the large requests
 
 	fewValues = 5 // of repeated keys and elements

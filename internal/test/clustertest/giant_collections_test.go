@@ -21,7 +21,8 @@ import (
 )
 
 // giantCluster is a three-node cluster for very large collections. `make soak` uses 10 million members and the default
-// --node-timeout. Other runs use just enough members to take the same code paths.
+// --node-timeout. Other runs use just enough members to take the same code paths. So do those under the race detector,
+// where one command on 10 million takes a minute.
 type giantCluster struct {
 	*Cluster
 	t       *testing.T
@@ -38,7 +39,7 @@ func startGiantCluster(t *testing.T, kind string) *giantCluster {
 	}
 	g := &giantCluster{t: t, members: 100_000}
 	args := []string{"--auto-colocate", "no"}
-	if testenv.Soak() {
+	if testenv.Soak() && !testenv.Race {
 		g.members, args = 10_000_000, append(args, "--node-timeout", defaultNodeTimeout)
 	} else {
 		parallel(t)

@@ -38,7 +38,7 @@ type blockingGenerator interface {
 
 // compareBlocking runs the comparison. commands returns a generator and its setup commands.
 func compareBlocking(t *testing.T, commands func(seed uint64) (blockingGenerator, []string)) {
-	redis := oracle.StartRedis(t)
+	redis := testenv.TargetRedisServer(t)
 	c := Start(t, Options{Args: []string{"--threads", "1"}}) // a single event loop forwards a node's requests in order
 	for _, proto := range []int{2, 3} {
 		t.Run(fmt.Sprint("RESP", proto), func(t *testing.T) {
@@ -96,9 +96,7 @@ type blockingComparison struct {
 // step sends a command from an idle client, and occasionally unblocks another.
 func (w *blockingComparison) step() {
 	w.t.Helper()
-	if i, unlike := w.redis.Divergent(); unlike {
-		w.unblock(i)
-	} else if w.redis.Waiting() > 0 && w.gen.Pick(60) == 0 {
+	if w.redis.Waiting() > 0 && w.gen.Pick(60) == 0 {
 		w.unblock(w.redis.Any(true, w.gen.Pick(waitClients)))
 	}
 	i := w.redis.Any(false, w.gen.Pick(waitClients))

@@ -163,7 +163,7 @@ func (g *BlockingGen) keyCommand() string {
 	case 10:
 		return "PEXPIREAT " + any1() + " 1"
 	default:
-		// Each STORE has its own destination, because Redis 7.0 wakes no client when it overwrites an existing key.
+		// Each STORE has its own destination, because Redis wakes no client if it overwrites an existing key.
 		return g.pick("SORT "+g.popKey()+" ALPHA STORE "+g.tag+"sorted", "ZUNIONSTORE "+g.tag+"union 1 "+g.popKey(), "SADD "+g.key()+" x")
 	}
 }

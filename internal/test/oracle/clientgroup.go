@@ -10,23 +10,17 @@ import (
 )
 
 // ClientGroup is a set of redis-server clients that may block. It sends one command at a time, and detects which
-// blocked clients each command wakes.
+// blocked clients each command wakes. The server must be Redis 7.2, because 7.0 wakes clients differently.
 type ClientGroup struct {
-	conns     []*Conn
-	ids       []string // from CLIENT ID
-	admin     *Conn
-	waiting   []blockedCall // oldest first
-	divergent int           // a blocked client that Redis 7.0 would wake differently from 7.2, or -1
-}
-
-type blockedCall struct {
-	client int
-	args   [][]byte
+	conns   []*Conn
+	ids     []string // from CLIENT ID
+	admin   *Conn
+	waiting []int // the blocked clients
 }
 
 // NewClientGroup connects n clients with RESP version proto.
 func NewClientGroup(addr string, n, proto int) (*ClientGroup, error) {
-	c := &ClientGroup{divergent: -1}
+	c := &ClientGroup{}
 	for i := range n + 1 {
 		conn, err := Dial(addr)
 		if err != nil {
@@ -62,40 +56,23 @@ func (c *ClientGroup) Close() {
 // Waiting returns the number of blocked clients.
 func (c *ClientGroup) Waiting() int { return len(c.waiting) }
 
-// Divergent returns a newly blocked client that Redis 7.0 would wake differently from 7.2. The caller must unblock it
-// before the next command.
-func (c *ClientGroup) Divergent() (client int, ok bool) { return c.divergent, c.divergent >= 0 }
-
 // Any returns the first client, cyclically from n, that is blocked (or idle, if waits is false). One must exist.
 func (c *ClientGroup) Any(waits bool, n int) int {
-	for c.waits(n%len(c.ids)) != waits {
+	for slices.Contains(c.waiting, n%len(c.ids)) != waits {
 		n++
 	}
 	return n % len(c.ids)
 }
 
-func (c *ClientGroup) waits(client int) bool {
-	return slices.ContainsFunc(c.waiting, func(w blockedCall) bool { return w.client == client })
-}
-
 // Do sends a command and returns the replies by client: the sender's, unless it blocks, and those of woken clients.
 func (c *ClientGroup) Do(client int, args ...[]byte) (replies map[int][]byte, err error) {
 	waits, err := c.send(client, args)
-	switch {
-	case err != nil:
+	if err != nil {
 		return nil, err
-	case waits && c.admin.older:
-		if blocksDifferently(args) {
-			c.divergent = client
-		}
-		if _, err := c.admin.emulate72(args, nil); err != nil {
-			return nil, err
-		}
-		args, err = c.admin.resolveLastID(args)
 	}
 	if waits {
-		c.waiting = append(c.waiting, blockedCall{client, args})
-		return nil, err
+		c.waiting = append(c.waiting, client)
+		return nil, nil
 	}
 	reply, err := c.conns[client].Receive()
 	if err != nil {
@@ -136,10 +113,7 @@ func (c *ClientGroup) Unblock(client int, reason string) ([]byte, error) {
 	if string(n) != ":1\r\n" {
 		return nil, fmt.Errorf("CLIENT UNBLOCK: %q", n)
 	}
-	c.waiting = slices.DeleteFunc(c.waiting, func(w blockedCall) bool { return w.client == client })
-	if client == c.divergent {
-		c.divergent = -1
-	}
+	c.waiting = slices.DeleteFunc(c.waiting, func(w int) bool { return w == client })
 	return c.conns[client].Receive()
 }
 
@@ -155,26 +129,12 @@ func (c *ClientGroup) served() (map[int][]byte, error) {
 	}
 	waited := c.waiting
 	c.waiting = nil
-	for _, w := range waited {
-		if blocked[w.client] {
-			c.waiting = append(c.waiting, w)
-			continue
-		}
-		reply, err := c.conns[w.client].Receive()
-		if err != nil {
+	for _, client := range waited {
+		if blocked[client] {
+			c.waiting = append(c.waiting, client)
+		} else if replies[client], err = c.conns[client].Receive(); err != nil {
 			return nil, err
 		}
-		if !isSpuriousWakeup(w.args, reply) {
-			replies[w.client] = reply
-			continue
-		}
-		switch waits, err := c.send(w.client, w.args); {
-		case err != nil:
-			return nil, err
-		case !waits:
-			return nil, fmt.Errorf("%s did not block again", Show(w.args))
-		}
-		c.waiting = append(c.waiting, w)
 	}
 	return replies, nil
 }

@@ -28,10 +28,6 @@ type difference struct {
 
 // differences lists the changes from Redis 7.0 to 7.2 that show in a reply. [Conn.emulate72] handles those in state.
 var differences = []difference{
-	{"a command that waits for a stream whose key goes gets the error of a new call", func(_ [][]byte, want, got []byte) bool {
-		return (hasPrefix(want, "-UNBLOCKED the stream key") || hasPrefix(want, "-NOGROUP the consumer group this client was blocked on")) &&
-			(hasPrefix(got, "-NOGROUP No such key") || hasPrefix(got, "-WRONGTYPE"))
-	}},
 	{"the error for a time-out that is too long", func(_ [][]byte, want, got []byte) bool {
 		return hasPrefix(got, "-ERR timeout is out of range") && hasPrefix(want, "-ERR timeout is negative")
 	}},
@@ -50,17 +46,10 @@ var differences = []difference{
 	{"packed sorted sets have shorter scores", func(args [][]byte, want, got []byte) bool {
 		return isCommand(args, "dump") && payloadType(want) == packedZset && payloadType(got) == packedZset
 	}},
-	{"a command that waits makes its consumer again if that is deleted meanwhile", func(_ [][]byte, want, got []byte) bool {
-		normal := func(reply []byte) []byte { return groupCount.ReplaceAll(consumerCount.ReplaceAll(reply, nil), nil) }
-		return consumerCount.Match(want) && bytes.Equal(normal(want), normal(got))
-	}},
 	{"the words of HELP", func(args [][]byte, want, got []byte) bool {
 		return bytes.Equal(bytes.ReplaceAll(want, []byte("Prints this help"), []byte("Print this help")), got)
 	}},
 }
-
-// consumerCount matches the number of consumers in XINFO GROUPS.
-var consumerCount = regexp.MustCompile(`\$9\r\nconsumers\r\n:\d+`)
 
 // OlderRows maps the commands whose COMMAND INFO and DOCS differ in Redis 7.0 to the reason.
 var OlderRows = map[string]string{
@@ -82,38 +71,6 @@ func OlderField(name string) bool {
 func OlderFlag(word string) bool {
 	return word == "noscript" || word == "+noscript" || word == "loading" || word == "+loading" || strings.HasPrefix(word, "request_policy:") ||
 		strings.HasPrefix(word, "response_policy:")
-}
-
-// blocksDifferently reports whether Redis 7.0 wakes a blocked command differently. 7.2 rechecks all keys when one
-// becomes ready. 7.0 checks only that key, with the first ID given for it.
-func blocksDifferently(args [][]byte) bool {
-	keys := 0
-	for _, arg := range args {
-		if arg[0] == '{' {
-			keys++
-		}
-	}
-	return Older() && keys > 1 && !isCommand(args, "blmove") && !isCommand(args, "brpoplpush")
-}
-
-// isSpuriousWakeup reports whether Redis 7.0 woke a stream reader without entries, just because the last ID grew.
-func isSpuriousWakeup(args [][]byte, reply []byte) bool {
-	return Older() && (isCommand(args, "xread") || isCommand(args, "xreadgroup")) && bytes.HasSuffix(reply, []byte("*0\r\n"))
-}
-
-// resolveLastID replaces "$" in an XREAD with the current last ID, so that it can be resent after a spurious wake-up.
-func (c *Conn) resolveLastID(args [][]byte) ([][]byte, error) {
-	id := len(args) - 1
-	if !isCommand(args, "xread") || string(args[id]) != "$" {
-		return args, nil
-	}
-	info, err := c.do([]byte("XINFO"), []byte("STREAM"), args[id-1])
-	args = slices.Clone(args)
-	args[id] = []byte("0")
-	if m := headFields.FindSubmatch(info); m != nil {
-		args[id] = m[1]
-	}
-	return args, err
 }
 
 // packedZset is the RDB type of a listpack sorted set.
@@ -195,7 +152,7 @@ func (c *Conn) emulate72(args [][]byte, reply []byte) ([]byte, error) {
 				field.behind + `\r\n:\d+\r\n)`)
 			reply = shape.ReplaceAll(reply, fmt.Appendf(nil, "%s${1}$$%d\r\n%s\r\n:%s\r\n", field.more, len(field.name), field.name, unknownActiveTime))
 		}
-	case reply == nil || reply[0] != '-':
+	case reply[0] != '-':
 		return reply, c.makeConsumers(name, args)
 	}
 	return reply, nil

@@ -384,7 +384,7 @@ var streamNormalizers = map[string]normalizer{
 
 // EqualIgnoringLag reports whether two replies are equivalent except for the lag and entries-read of groups.
 func EqualIgnoringLag(want, got []byte) bool {
-	return bytes.Equal(want, got) || bytes.Equal(groupCount.ReplaceAll(want, nil), groupCount.ReplaceAll(got, nil)) || isKnownDifference(nil, want, got)
+	return bytes.Equal(want, got) || bytes.Equal(groupCount.ReplaceAll(want, nil), groupCount.ReplaceAll(got, nil))
 }
 
 var (

@@ -14,7 +14,7 @@ import (
 // order.
 func TestBlockingOracle(t *testing.T) {
 	testenv.CheckOnly(t, "it takes a second or more")
-	steps := testenv.Iterations(20_000, 1500)
+	steps := testenv.Iterations(20_000, 8000)
 	for _, proto := range []int{2, 3} {
 		t.Run(fmt.Sprint("RESP", proto), func(t *testing.T) { compareBlocking(t, proto, steps) })
 	}
@@ -24,7 +24,7 @@ func compareBlocking(t *testing.T, proto, steps int) {
 	seed := testenv.Seed(t)
 	gen := oracle.NewBlockingGen(seed, "{t}")
 	const clients = 12
-	redis, err := oracle.NewClientGroup(oracle.StartRedis(t), clients, proto)
+	redis, err := oracle.NewClientGroup(testenv.TargetRedisServer(t), clients, proto)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,18 +35,15 @@ func compareBlocking(t *testing.T, proto, steps int) {
 	var before []string
 	ends := make(map[string]int)
 	for step := range steps {
-		i, unblock := redis.Divergent()
-		if !unblock && redis.Waiting() > 0 && gen.Pick(60) == 0 {
-			i, unblock = redis.Any(true, gen.Pick(clients)), true
-		}
-		if unblock {
+		if redis.Waiting() > 0 && gen.Pick(60) == 0 {
+			i := redis.Any(true, gen.Pick(clients))
 			if _, err := redis.Unblock(i, "ERROR"); err != nil {
 				t.Fatalf("seed %d, step %d: %v", seed, step, err)
 			}
 			n.client(i).waiter.Cancel()
 			n.client(i).waiter = nil
 		}
-		i = redis.Any(false, gen.Pick(clients))
+		i := redis.Any(false, gen.Pick(clients))
 		line := gen.Next(gen.Pick(clients) > redis.Waiting()) // the more clients are blocked, the likelier a write
 		before = append(before, fmt.Sprintf("%d: %s", i, line))
 		before = before[max(0, len(before)-60):]

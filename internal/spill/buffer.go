@@ -83,6 +83,9 @@ func (b *Buffer) Append(p []byte) error {
 	return err
 }
 
+// Trim is [File.Trim] for the buffer's file, if it has one.
+func (b *Buffer) Trim() { b.file.Trim() }
+
 // Reset empties the buffer, and frees a large one. It must be called before the buffer is abandoned.
 func (b *Buffer) Reset() {
 	b.file.Close()

@@ -130,7 +130,7 @@ func (f *File) trimUntilClosed() {
 	}
 }
 
-// Trim bounds the resident set. It also runs in the background, but random reads can outpace that on a busy machine.
+// Trim bounds the resident set. It also runs in the background, but a reader that skips most bytes can outpace that.
 func (f *File) Trim() {
 	if f.statm == nil {
 		return

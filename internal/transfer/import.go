@@ -109,7 +109,7 @@ func (im *Import) copyFrom(ctx context.Context, r *reader, q *batcher) (err erro
 		case im.Target == nil:
 			err = im.inspect(ctx, e)
 		case im.inPieces(e):
-			err = im.copyInPieces(ctx, e, q)
+			err = im.copyInPieces(ctx, r, q)
 		default:
 			err = q.add(ctx, e)
 		}
@@ -133,14 +133,15 @@ func (im *Import) advance(ctx context.Context, r *reader) (err error) {
 		case err != nil:
 			return fmt.Errorf("read %s: %w", r.Source, err)
 		}
-		if wanted, err := im.admit(r.entry); wanted || err != nil {
+		if wanted, err := im.admit(r); wanted || err != nil {
 			return err
 		}
 	}
 }
 
-// admit decides whether to import an entry, and counts it if not.
-func (im *Import) admit(e *Entry) (bool, error) {
+// admit decides whether to import r's entry, and counts it if not.
+func (im *Import) admit(r *reader) (bool, error) {
+	e := r.entry
 	switch {
 	case e.Kind == rdbfile.Function:
 		return true, nil
@@ -165,7 +166,7 @@ func (im *Import) admit(e *Entry) (bool, error) {
 	case e.SpoolErr != nil:
 		return false, e.SpoolErr
 	default:
-		reason := im.obstacle(e)
+		reason := im.obstacle(r)
 		if reason == "" {
 			return true, nil
 		}
@@ -182,8 +183,9 @@ func (im *Import) admit(e *Entry) (bool, error) {
 	return false, nil
 }
 
-// obstacle returns why the target cannot hold a key, or "".
-func (im *Import) obstacle(e *Entry) string {
+// obstacle returns why the target cannot hold r's key, or "".
+func (im *Import) obstacle(r *reader) string {
+	e := r.entry
 	CheckValueType(e, im.Level)
 	switch {
 	case e.Kind == rdbfile.Unsupported:
@@ -191,7 +193,7 @@ func (im *Import) obstacle(e *Entry) string {
 	case e.DB >= Databases:
 		return fmt.Sprintf("the target has only the databases 0 to %d", Databases-1)
 	}
-	return im.sizeObstacle(e)
+	return im.sizeObstacle(r)
 }
 
 func (im *Import) loadLibrary(ctx context.Context, code string) error {

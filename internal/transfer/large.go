@@ -42,8 +42,9 @@ func (im *Import) inPieces(e *Entry) bool {
 	return largeCollection || !im.fitsRestore(e) || restoreBytes(e) > im.maxArgument()
 }
 
-// sizeObstacle returns why a key can be sent neither whole nor in pieces, or "".
-func (im *Import) sizeObstacle(e *Entry) string {
+// sizeObstacle returns why r's key can be sent neither whole nor in pieces, or "".
+func (im *Import) sizeObstacle(r *reader) string {
+	e := r.entry
 	if int64(len(e.Key)) > im.maxArgument() {
 		return "its name exceeds the target's proto-max-bulk-len or client-query-buffer-limit of " + humanize.Bytes(im.maxArgument())
 	}
@@ -52,7 +53,7 @@ func (im *Import) sizeObstacle(e *Entry) string {
 			e.Type, humanize.Bytes(restoreBytes(e)), humanize.Bytes(im.maxArgument()))
 	}
 	if !im.fitsRestore(e) {
-		if err := split.Commands(flatPayload(e), "", im.maxArgument(), func([]string) error { return nil }); err != nil {
+		if err := r.split("", im.maxArgument(), func([]string) error { return nil }); err != nil {
 			return err.Error()
 		}
 		im.counts.update(func(c *Counts) {
@@ -74,9 +75,15 @@ func flatPayload(e *Entry) []byte {
 	return e.Payload[0]
 }
 
-// copyInPieces imports one key, and waits for the result.
-func (im *Import) copyInPieces(ctx context.Context, e *Entry, q *batcher) error {
-	u := upload{entry: e, limit: im.maxArgument(), writer: q.writer, target: im.Target}
+// split is [split.Commands] for r's entry.
+func (r *reader) split(key string, limit int64, emit func(args []string) error) error {
+	return split.Commands(flatPayload(r.entry), key, limit, r.permit.Buffer.Trim, emit)
+}
+
+// copyInPieces imports r's key, and waits for the result.
+func (im *Import) copyInPieces(ctx context.Context, r *reader, q *batcher) error {
+	e := r.entry
+	u := upload{reader: r, limit: im.maxArgument(), writer: q.writer, target: im.Target}
 	err := u.run(ctx)
 	reply, isReply := errors.AsType[*client.ServerError](err)
 	// RESTORE needs fewer rights, cannot be evicted halfway, and may exceed maxmemory.

@@ -43,7 +43,7 @@ var (
 // RPUSH cannot be repeated, so after any failure the upload deletes the staging key, and starts over with another.
 // Late requests of a failed attempt can then change neither the new staging key nor the real one.
 type upload struct {
-	entry   *Entry
+	*reader       // at the key
 	limit   int64 // bytes of one argument
 	writer  *writer
 	target  *Target
@@ -115,7 +115,7 @@ func (u *upload) attempt(ctx context.Context) (err error) {
 	if u.entry.Type == "hash" { // this field keeps the key alive if all others expire
 		u.commands = [][]string{{"HSET", u.staging, u.staging, ""}}
 	}
-	splitErr := split.Commands(flatPayload(u.entry), u.staging, u.limit, func(args []string) error {
+	splitErr := u.split(u.staging, u.limit, func(args []string) error {
 		size := split.Size(args)
 		if u.bytes > 0 && u.bytes+size > u.writer.maxBytes {
 			err = u.flush(ctx, size)

@@ -37,12 +37,14 @@ func Size(args []string) (bytes int64) {
 
 // Commands passes the commands that create the value under key to emit, and stops at its first error. It fails if an
 // argument would exceed limit bytes. emit may keep the arguments for as long as payload is valid and unchanged.
-func Commands(payload []byte, key string, limit int64, emit func(args []string) error) error {
+//
+// trim is called while much of the payload is skipped, which maps the pages of a file faster than any other pass.
+func Commands(payload []byte, key string, limit int64, trim func(), emit func(args []string) error) error {
 	in, err := rdb.Open(payload, math.MaxInt)
 	if err != nil {
 		return err
 	}
-	s := &splitter{in: in, key: key, limit: limit, emit: emit}
+	s := &splitter{in: in, key: key, limit: limit, trim: trim, emit: emit}
 	s.value(read(s, s.in.Type))
 	s.flush()
 	s.require(s.in.Remaining() == 0)
@@ -54,6 +56,7 @@ type splitter struct {
 	in    rdb.Reader
 	key   string
 	limit int64
+	trim  func()
 	emit  func([]string) error
 	err   error
 

@@ -1,6 +1,7 @@
 package split
 
 import (
+	"math/rand/v2"
 	"strings"
 	"testing"
 
@@ -34,7 +35,7 @@ var examples = map[string]string{
 
 func commands(value string) (string, error) {
 	var all strings.Builder
-	err := Commands(rdb.AppendFooter([]byte(value), 0), "k", testLimit, func(args []string) error {
+	err := Commands(rdb.AppendFooter([]byte(value), 0), "k", testLimit, func() {}, func(args []string) error {
 		all.WriteString(strings.Join(args, " ") + ";")
 		return nil
 	})
@@ -58,6 +59,21 @@ func TestElementAboveLimit(t *testing.T) {
 	_, err := commands(string(rdb.AppendString([]byte{byte(rdb.TypeList), 1}, make([]byte, testLimit+1))))
 	if err == nil || !strings.Contains(err.Error(), "proto-max-bulk-len") {
 		t.Error(err)
+	}
+}
+
+func TestSkippingAStreamTrims(t *testing.T) {
+	const nodes, nodesPerTrim = 12, 4
+	node := make([]byte, trimBytes/nodesPerTrim)
+	rand.NewChaCha8([32]byte{}).Read(node) // so that it is not compressed
+	value := []byte{byte(rdb.TypeStreamListpacks), nodes}
+	for range nodes {
+		value = rdb.AppendString(rdb.AppendString(value, []byte(id5)), node)
+	}
+	trims := 0
+	err := Commands(rdb.AppendFooter(value, 0), "k", testLimit, func() { trims++ }, nil)
+	if err == nil || trims != nodes/nodesPerTrim { // the value ends after its nodes
+		t.Errorf("%d calls of trim; %v", trims, err)
 	}
 }
 

@@ -23,6 +23,8 @@ const (
 	skeletonBytes = 16 << 20
 	// indexStep is the number of pending entries for each position that a group's index remembers.
 	indexStep = 128
+	// trimBytes is the size of the nodes that are skipped between two calls of trim.
+	trimBytes = 1 << 20
 )
 
 type streamID struct{ ms, seq uint64 }
@@ -64,10 +66,7 @@ func (s *splitter) since(position rdb.Reader) []byte {
 // stream relies on each stream type extending the one before it.
 func (s *splitter) stream(t rdb.Type) {
 	nodes := s.in
-	for range s.each {
-		s.blob()
-		read(s, s.in.OpenString)
-	}
+	s.skipNodes()
 	length, last := s.number(), s.id()
 	added, maxDeleted := length, streamID{}
 	if t >= rdb.TypeStreamListpacks2 {
@@ -85,6 +84,19 @@ func (s *splitter) stream(t rdb.Type) {
 	})
 	s.require(length == 0)
 	s.send("XSETID", s.key, last.String(), "ENTRIESADDED", strconv.FormatUint(added, 10), "MAXDELETEDID", maxDeleted.String())
+}
+
+// skipNodes moves to the counters and groups, which follow the entries in a payload but must be sent before them.
+func (s *splitter) skipNodes() {
+	trimmed := s.in.Remaining()
+	for range s.each {
+		s.blob()
+		read(s, s.in.OpenString)
+		if trimmed-s.in.Remaining() >= trimBytes {
+			s.trim()
+			trimmed = s.in.Remaining()
+		}
+	}
 }
 
 // node adds the entries of a node, whose IDs are relative to base, and returns their number.

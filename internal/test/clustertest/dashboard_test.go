@@ -387,7 +387,16 @@ func (w dashboardTest) rebalances() {
 	w.eval(&part, `$(".task progress").value`)
 	w.until(`$(".task progress").value > args[0] && $(".task progress").value < 1 && text(".task").includes(" left")`, part)
 	w.click(".task button", "Stop")
+	// A slow page may not draw between the confirmation and the end of the rebalance. It must still show the outcome.
+	w.eval(nil, `import("./state.js").then((state) => {
+		const request = window.requestAnimationFrame, held = [];
+		window.requestAnimationFrame = (draw) => held.push(draw);
+		window.drawAgain = () => { window.requestAnimationFrame = request; held.forEach((draw) => request(draw)) };
+		window.latest = state.latest;
+	})`)
 	w.click("dialog .primary", "Stop")
+	w.until(`latest("status").rebalance.state === "cancelled"`)
+	w.eval(nil, `drawAgain()`)
 	w.shows(".task", "Rebalance cancelled")
 
 	w.c.WaitHealthy()

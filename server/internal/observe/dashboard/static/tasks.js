@@ -3,7 +3,7 @@
 
 import { h } from "./dom.js";
 import { bytes, duration, exact, some } from "./format.js";
-import { changed } from "./state.js";
+import { changed, latest } from "./state.js";
 
 /** @typedef {import("./dom.js").Content} Content */
 /** @typedef {"running" | "complete" | "incomplete" | "cancelled"} Outcome */
@@ -35,7 +35,7 @@ export const forgetHandover = (id) => handovers.delete(id);
 
 /** Dismisses the operations that have ended, or all. */
 export function dismissTasks(all = false) {
-  watched = 0;
+  if (all || latest("status")?.rebalance.state !== "running") watched = 0;
   for (const [id, task] of handovers) if (all || task.outcome !== "running") handovers.delete(id);
 }
 

@@ -35,7 +35,9 @@ export const forgetHandover = (id) => handovers.delete(id);
 
 /** Dismisses the operations that have ended, or all. */
 export function dismissTasks(all = false) {
-  if (all || latest("status")?.rebalance.state !== "running") watched = 0;
+  const r = latest("status")?.rebalance;
+  const hasEnded = r?.id === watched && r.state !== "running"; // the status may not show a new rebalance yet
+  if (all || hasEnded) watched = 0;
   for (const [id, task] of handovers) if (all || task.outcome !== "running") handovers.delete(id);
 }
 

@@ -196,7 +196,7 @@ func (mgr *Manager) requestRound(ctx context.Context) (soon bool) {
 		req.Older, req.Even = int64(float64(need)*share)+1, int64(even*share)
 		return req
 	})
-	r.freed, r.uneven = got.Freed, got.Older >= need/2 || got.HasCapacity
+	r.freed, r.uneven = got.Freed, got.Older >= need/2 || got.HasCapacity || got.colderLeft
 	mayAnswer := r.awaitsAnswer(unanswered)
 	if got.Freed > 0 || got.More {
 		r.fruitless = 0
@@ -223,8 +223,14 @@ func (r *remoteEviction) awaitsAnswer(unanswered bool) bool {
 	return unanswered && time.Since(r.silentSince) < remotePatience
 }
 
+// roundResult is the sum of the replies of one round.
+type roundResult struct {
+	RemoteEvictionReply
+	colderLeft bool // a primary's remoteBudget ended while it still found colder keys, so Older understates them
+}
+
 // requestAll asks the given primaries in parallel, and sums their replies. It calls req concurrently.
-func (mgr *Manager) requestAll(ctx context.Context, asked []primaryUsage, req func(primaryUsage) RemoteEvictionRequest) (sum RemoteEvictionReply, unanswered bool) {
+func (mgr *Manager) requestAll(ctx context.Context, asked []primaryUsage, req func(primaryUsage) RemoteEvictionRequest) (sum roundResult, unanswered bool) {
 	ask := func(ctx context.Context, h primaryUsage) (RemoteEvictionReply, error) {
 		return mgr.opt.RequestEviction(ctx, h.id, req(h))
 	}
@@ -237,6 +243,7 @@ func (mgr *Manager) requestAll(ctx context.Context, asked []primaryUsage, req fu
 		sum.Older += max(0, reply.Older)
 		sum.More = sum.More || reply.More
 		sum.HasCapacity = sum.HasCapacity || reply.HasCapacity
+		sum.colderLeft = sum.colderLeft || reply.More && reply.Older > 0 && reply.Older == reply.Freed
 	})
 	return sum, unanswered
 }

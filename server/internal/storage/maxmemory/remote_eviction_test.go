@@ -130,6 +130,9 @@ func TestRemoteEvictionPacing(t *testing.T) {
 	}{
 		{RemoteEvictionReply{Freed: 5000}, false},
 		{RemoteEvictionReply{Freed: 5000, Older: 5000}, true},
+		{RemoteEvictionReply{Freed: 1, Older: 1}, false},
+		{RemoteEvictionReply{Freed: 1, Older: 1, More: true}, true},  // time ran out among the colder keys
+		{RemoteEvictionReply{Freed: 2, Older: 1, More: true}, false}, // it ran out after them
 		{RemoteEvictionReply{Freed: 5000, HasCapacity: true}, true},
 		{RemoteEvictionReply{More: true}, true},
 		{RemoteEvictionReply{}, false},

@@ -315,14 +315,20 @@ func (e *evictor) end(result EvictResult, limit int64) EvictResult {
 
 func (e *evictor) timedOut() bool { return e.ks.eviction.clock() >= e.until }
 
+// weighSlots rebuilds the sampler, and reports whether the owned slots have any keys to sample.
+func (e *evictor) weighSlots() bool {
+	e.sampler.rebuild(e.ks, e.policy.Volatile(), e.samples, e.owned, e.now)
+	if e.sampler.total() == 0 {
+		e.sampler.left, e.best.n = 0, 0
+		return false
+	}
+	return true
+}
+
 // fillPool samples keys for that many evictions. It returns EvictDone if the pool may hold a candidate.
 func (e *evictor) fillPool(evictions int) EvictResult {
-	if !e.sampler.fresh(e.now) {
-		e.sampler.rebuild(e.ks, e.policy.Volatile(), e.samples, e.owned, e.now)
-		if e.sampler.total() == 0 {
-			e.sampler.left, e.best.n = 0, 0
-			return EvictNothing // this node is primary for no keys
-		}
+	if !e.sampler.fresh(e.now) && !e.weighSlots() {
+		return EvictNothing
 	}
 	if e.sampler.rare {
 		if e.best.n > poolSize/2 {

@@ -90,9 +90,13 @@ func (ks *Keyspace) EvictForReplica(now int64, r *RemoteEviction, budget time.Du
 	e := &ks.eviction.remote
 	e.mu.Lock() // may block for milliseconds while another replica is served
 	defer e.mu.Unlock()
-	e.begin(ks, p, min(samples, remoteEvictSamples), now, ks.eviction.clock()+budget, owned)
+	e.begin(ks, p, min(samples, remoteEvictSamples), now, 0, owned)
 	e.scanner = e.scannerFor(r.Requester)
 	defer e.reset()
+	if !e.weighSlots() {
+		return done
+	}
+	e.until = ks.eviction.clock() + budget // only now, or on a slow CPU each call would free just one key
 	older, even := e.ceilingsFor(r)
 	if older > math.MinInt64 {
 		done.Older, done.More = e.free(r.Older, older)

@@ -163,6 +163,22 @@ func TestRemoteEvictionReportsExhaustion(t *testing.T) {
 	}
 }
 
+// TestRemoteEvictionBudgetExcludesSetup lets an hour pass while the slots are weighed, which each call must do.
+func TestRemoteEvictionBudgetExcludesSetup(t *testing.T) {
+	ks := newKeyspace(Options{Hash: hash})
+	defer ks.Close()
+	ks.SetEviction(AllKeysLRU, 5)
+	for i := range 2000 {
+		put(ks, spread(i), 0, fmt.Sprint("k", i), 0)
+	}
+	anHourAgo := ks.eviction.start.Add(-time.Hour)
+	slowly := func(uint16) bool { ks.eviction.start = anHourAgo; return true }
+	r := RemoteEviction{Older: 10_000, Rank: math.MaxInt64, Now: now, Policy: AllKeysLRU}
+	if got := ks.EvictForReplica(now, &r, time.Minute, slowly); got.Freed < r.Older {
+		t.Errorf("%d bytes were freed, want %d", got.Freed, r.Older)
+	}
+}
+
 // TestVolatileScansAreIndependent checks that one requester's failed scan for rare volatile keys affects neither local
 // writes nor other requesters, and that a new evictable key is found before a write is refused.
 func TestVolatileScansAreIndependent(t *testing.T) {

@@ -226,7 +226,7 @@ func (r *remoteEviction) awaitsAnswer(unanswered bool) bool {
 // roundResult is the sum of the replies of one round.
 type roundResult struct {
 	RemoteEvictionReply
-	colderLeft bool // a primary's remoteBudget ended while it still found colder keys, so Older understates them
+	colderLeft bool // a primary stopped among the colder keys, for lack of time or at locked slots
 }
 
 // requestAll asks the given primaries in parallel, and sums their replies. It calls req concurrently.

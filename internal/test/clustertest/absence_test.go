@@ -26,7 +26,8 @@ func TestAbsenceCostsWhatWasMissed(t *testing.T) {
 		perNode, away, limit = 2000<<20, 10*time.Second, 0.02
 	}
 	args := []string{"--node-timeout", FailoverTimeout, "--appendonly", "yes"}
-	if !testenv.Soak() { // a busy machine may take longer to restart a node than the default allows for
+	// On a busy machine or under the race detector, a restart may take longer than the default allows for.
+	if !testenv.Soak() || testenv.Race {
 		args = append(args, "--repair-after", "never")
 	}
 	c := Start(t, Options{Args: args})

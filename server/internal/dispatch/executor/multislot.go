@@ -22,11 +22,17 @@ func (e *Executor) multiSlotUsesTxn() bool {
 // NeedsTransaction reports whether a command whose slots have one primary must run as a distributed transaction. MSET
 // and DEL need not, as they are not atomic across slots. The router handles transactions that need all slots.
 func (e *Executor) NeedsTransaction(row *command.Row, args [][]byte, slots []uint16) bool {
+	return e.MayNeedTransaction(row, args, slots) && e.multiSlotUsesTxn()
+}
+
+// MayNeedTransaction reports whether NeedsTransaction may hold on another node with the same cluster map. That node can
+// know a higher protocol level, as when this one is starting.
+func (e *Executor) MayNeedTransaction(row *command.Row, args [][]byte, slots []uint16) bool {
 	indivisibleWrite := row.Split == command.NoSplit && row.Has(command.Write)
 	if !indivisibleWrite || !slices.ContainsFunc(slots, func(slot uint16) bool { return slot != slots[0] }) {
 		return false
 	}
-	return e.multiSlotUsesTxn() && !row.AllSlots() && !row.IsReadOnly(args)
+	return e.view.AnyReplicated() && !row.AllSlots() && !row.IsReadOnly(args)
 }
 
 // scriptMayAccess reports whether the running script may use an undeclared slot. If not, it restarts as a transaction.

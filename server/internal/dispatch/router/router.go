@@ -245,7 +245,8 @@ func (rt *Router) dispatch(r *request.Request) (_ request.Verdict, downSince tim
 		return rt.split(r, pos)
 	case rt.exec.Level() >= feature.Transactions && rt.shared.Table.NeedsUndeclaredKeys(r.Row, r.Args, ring.SlotOf):
 		return rt.runTransaction(r)
-	case forwarded:
+	case forwarded: // a primary that needs a transaction relies on the session to keep later commands back
+		r.Serial = len(slots) > 1 && rt.exec.MayNeedTransaction(r.Row, r.Args, r.Slots)
 		return rt.toPrimary(r, r.Slots[0])
 	}
 	for _, slot := range r.Slots {

@@ -1,11 +1,13 @@
 package migration
 
 import (
+	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
+	"github.com/ringcache/ringcache/server/internal/storage/replicator"
 )
 
 const tooNew = "ERR this 'set' command is unavailable until all nodes are upgraded and preserve-downgrade is off"
@@ -139,4 +141,27 @@ func TestNewStreamState(t *testing.T) {
 		}
 		nodetest.WaitFor(t, "the state of "+call, func() bool { return primary.Keyspace.HadNewStreams() && replica.Keyspace.HadNewStreams() })
 	}
+}
+
+// A starting node forwards requests before it knows the level. Their primary knows it, and so may finish a write after
+// the commands behind it.
+func TestOrderThroughNodeWithLowerLevel(t *testing.T) {
+	nodes := nodetest.StartReplicated(t)
+	nodes[0].SetLevel(feature.Baseline)
+	t.Run("write to two slots", func(t *testing.T) {
+		c, from, to := nodes[0].Client(t), nodetest.KeyOn(1, 3, "from"), nodetest.KeyOn(1, 3, "to")
+		c.Want("RPUSH "+from+" a b", ":2|")
+		move := nodetest.Cmd("LMOVE " + from + " " + to + " LEFT RIGHT")
+		c.Send(move + move + nodetest.Cmd("LLEN "+to))
+		c.WantReply("$1|a|")
+		c.WantReply("$1|b|")
+		c.WantReply(":2|")
+	})
+	t.Run("long value", func(t *testing.T) {
+		const size = 2 * replicator.ZeroCopyMin
+		c, key := nodes[0].Client(t), nodetest.KeyOn(1, 3, "long")
+		c.Send(nodetest.Encode("SET", key, strings.Repeat("v", size)) + nodetest.Cmd("STRLEN "+key))
+		c.WantReply("+OK|")
+		c.WantReply(":" + strconv.Itoa(size) + "|")
+	})
 }

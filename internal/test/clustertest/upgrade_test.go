@@ -110,12 +110,16 @@ func upgradeWithWorkloads(t *testing.T, former string, workloads []workload) {
 		f.alertWorkloads()
 		end()
 		defer f.throttle()()
+		if program == former { // releases up to 0.4.0 can reorder a pipeline until they first hear from the leader
+			f.avoid(n)
+		}
 		f.runs[0].awaitTransfers(other)
 		n.program = program
 		n.Start()
 		if out, err := cachectl(t, n, "wait", "--nodes", "3", "--timeout", "2m"); err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}
+		f.avoid(nil)
 		// A node that was down for long stays idle, but it must be a participant again.
 		if slices.ContainsFunc(f.status().Nodes, func(m NodeStatus) bool { return m.PrimarySlots < 2000 }) {
 			rebalanceEventually(t, n)

@@ -4,6 +4,7 @@ import (
 	"net"
 	"slices"
 	"strconv"
+	"syscall"
 	"testing"
 	"time"
 
@@ -18,7 +19,12 @@ const pipelineBurst = 100 * time.Millisecond
 var deepPipelinesWorkload = workload{name: "deep", spread: true, start: func(w *workloadRun) func() {
 	opt := pipeload.Options{
 		Nodes: len(w.nodes), Prefix: w.key, Seed: w.seed, Depth: testenv.ShortUnderRace(80, 40), Pause: time.Second,
-		Dial: func(i int) (net.Conn, error) { return net.DialTimeout("tcp", w.nodes[i].Addr(), replyTimeout) },
+		Dial: func(i int) (net.Conn, error) {
+			if w.nodes[i] == w.avoided.Load() {
+				return nil, syscall.ECONNREFUSED
+			}
+			return net.DialTimeout("tcp", w.nodes[i].Addr(), replyTimeout)
+		},
 	}
 	if measured() { // a pipeline is much more work than a request of the other workloads
 		opt.Depth, opt.Pause = 300, max(100*time.Millisecond, 5*requestedPace(w.t))

@@ -51,8 +51,9 @@ type workloadRun struct {
 	running sync.WaitGroup
 	check   func()
 
-	beforeFault func()       // optional; called just before each fault
-	throttled   *atomic.Bool // shared by all workloads of a harness
+	beforeFault func()               // optional; called just before each fault
+	throttled   *atomic.Bool         // shared by all workloads of a harness
+	avoided     atomic.Pointer[Node] // clients send nothing to this node
 }
 
 // startWorkload starts a workload with clients on all nodes.
@@ -110,13 +111,24 @@ func (f *faultHarness) throttle() (resume func()) {
 	}
 }
 
+// avoid keeps the workloads' clients away from n, or from no node if n is nil.
+func (f *faultHarness) avoid(n *Node) {
+	for _, w := range f.runs {
+		w.avoided.Store(n)
+	}
+}
+
 // client starts a goroutine that repeats step on random nodes. It pauses briefly after a step that returns false.
 func (w *workloadRun) client(id int, step func(rng *rand.Rand, cl *redis.Client) bool) {
 	rng := rand.New(rand.NewPCG(w.seed, uint64(id)))
 	pace := requestedPace(w.t)
 	w.running.Go(func() {
 		for !w.stopped() {
-			ok, pause := step(rng, w.clients[rng.IntN(len(w.clients))]), cmp.Or(pace, loadRetryAfter)
+			via := rng.IntN(len(w.clients))
+			if w.nodes[via] == w.avoided.Load() {
+				continue
+			}
+			ok, pause := step(rng, w.clients[via]), cmp.Or(pace, loadRetryAfter)
 			if w.throttled.Load() {
 				pause = throttledPace
 			} else if ok && pace == 0 {

@@ -142,7 +142,7 @@ func startHarnessWith(t *testing.T, opt Options, cuts bool, seed uint64) *faultH
 // faultOptions sets the production node timeout if pauses are measured, and otherwise one for a busy machine.
 func faultOptions(opt Options) Options {
 	timeout := "2s" // also under the race detector, because the faults of a schedule must outlast it
-	if measured() {
+	if measured() && !testenv.Race {
 		timeout = defaultNodeTimeout
 	}
 	opt.Args = append(slices.Clone(opt.Args), "--node-timeout", timeout)

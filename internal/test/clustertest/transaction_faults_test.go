@@ -34,6 +34,9 @@ func TestAtomicityUnderFaults(t *testing.T) {
 	if seed%4 < 2 {
 		opt.Args, workloads = append(opt.Args, "--atomic-multikey", "yes"), append(workloads, multiKeyWorkload)
 	}
+	if testenv.Race { // loopScript takes ten times as long, and BUSY would be the correct reply to other clients
+		opt.Args = append(opt.Args, "--busy-reply-threshold", "50000")
+	}
 	f := startHarnessWith(t, opt, partitions, seed)
 	f.busy, f.workloads = true, workloads
 	f.addLatency()

@@ -6,9 +6,18 @@ import (
 	"slices"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
-const loopKeys = 60
+// loopKeys returns the number of counters. Each is a round trip, which takes half a second in a saturated cluster
+// under the race detector. With 16 or more, a script that conflicts repeatedly still queues for slot 0.
+func loopKeys() int {
+	if testenv.Race {
+		return 20
+	}
+	return 60
+}
 
 // loopScript adds ARGV[3] to ARGV[2] counters whose names it builds, and returns their new values. It ignores the
 // replies of its writes, and reads in loops, so its calls can be batched.
@@ -21,11 +30,11 @@ return got`
 // loopsWorkload has scripts compete for many undeclared keys. All counters must always be equal.
 var loopsWorkload = workload{name: "loops", spread: true, start: func(w *workloadRun) func() {
 	add := func(cl *redis.Client, amount int) (int64, error) {
-		got, err := cl.Eval(context.Background(), loopScript, nil, w.key, loopKeys, amount).Int64Slice()
+		got, err := cl.Eval(context.Background(), loopScript, nil, w.key, loopKeys(), amount).Int64Slice()
 		if err != nil {
 			return 0, err
 		}
-		if len(got) != loopKeys || slices.Min(got) != slices.Max(got) {
+		if len(got) != loopKeys() || slices.Min(got) != slices.Max(got) {
 			w.t.Errorf("%s: the counters differ: %v", w.key, got)
 			return 0, nil
 		}

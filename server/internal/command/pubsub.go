@@ -100,7 +100,10 @@ func (c *Ctx) MustWaitToPublish(row *Row, args [][]byte) bool {
 		return false
 	}
 	to := c.Node.Broker()
-	return to.Supported() && !to.Ready() && mayPublish(c, row, args)
+	if !to.Supported() { // a starting node only assumes that
+		return to.Warming() && mayPublish(c, row, args)
+	}
+	return !to.Ready() && mayPublish(c, row, args)
 }
 
 // mayPublish reports whether a call may publish. For scripts it searches the source, so that others are not delayed.

@@ -26,7 +26,7 @@ func (e *Executor) NeedsTransaction(row *command.Row, args [][]byte, slots []uin
 }
 
 // MayNeedTransaction reports whether NeedsTransaction may hold on another node with the same cluster map. That node can
-// know a higher protocol level, as when this one is starting.
+// learn of a higher protocol level sooner.
 func (e *Executor) MayNeedTransaction(row *command.Row, args [][]byte, slots []uint16) bool {
 	indivisibleWrite := row.Split == command.NoSplit && row.Has(command.Write)
 	if !indivisibleWrite || !slices.ContainsFunc(slots, func(slot uint16) bool { return slot != slots[0] }) {

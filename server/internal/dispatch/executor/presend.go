@@ -22,9 +22,15 @@ import (
 //
 // Until the write runs, the key has its old value. The writer must not see that, so its session waits for the reply.
 
-// MayPreSend reports whether the primary, on any node, may pre-send the argument of a write of that size.
+// IsLongWrite reports whether the primary, on any node, may pre-send the argument of a write of that size. It ignores
+// the protocol level, because the primary can learn of a higher one sooner.
+func IsLongWrite(row *command.Row, bytes int) bool {
+	return bytes >= replicator.ZeroCopyMin && row.Has(command.Write) && row.OneKey()
+}
+
+// MayPreSend reports whether this node may treat the argument of a write of that size as pre-sent.
 func (e *Executor) MayPreSend(row *command.Row, bytes int) bool {
-	return bytes >= replicator.ZeroCopyMin && row.Has(command.Write) && row.OneKey() && e.shared.Level() >= feature.PreSentValues
+	return IsLongWrite(row, bytes) && e.shared.Level() >= feature.PreSentValues
 }
 
 // PreSend is a write whose large argument is being copied to the keyspace and the replicas.

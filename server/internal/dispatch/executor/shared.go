@@ -106,5 +106,5 @@ func (sh *Shared) AddLoop(e *Executor, deps Deps) {
 	e.Ctx = command.NewCtx(env)
 }
 
-// Level returns the protocol level of the cluster, or 0 if it is unknown.
+// Level returns the protocol level of the cluster, or feature.Baseline if it is unknown.
 func (e *Executor) Level() int { return e.shared.Level() }

@@ -136,14 +136,21 @@ func (rt *Router) memberLostLease() bool {
 	return !rt.view.Leased && rt.view.LeaseLostAt > 0 && rt.view.Self != ring.None
 }
 
+// awaitsLeader reports whether this node is a member without a lease that may not have heard from a leader since it
+// started. Until then, its protocol level is the lowest.
+func (rt *Router) awaitsLeader() bool {
+	return !rt.view.Leased && rt.exec.Level() == feature.Baseline && rt.view.Self != ring.None
+}
+
 // usableLink returns the link to node i if requests may be forwarded on it. Otherwise it returns nil and the start of
 // the outage.
 //
 // A member that has lost its lease forwards nothing: only a leader declares a hung peer down, so a write could end with
-// an unknown outcome. A starting or removed node still forwards, because its lack of a lease is no sign of a lost
-// quorum, unless its users may be out of date.
+// an unknown outcome. Nor does one that has not heard from the leader, because it would route requests by another
+// protocol level and older settings than its peers expect. A restoring or removed node still forwards, because its lack
+// of a lease is no sign of a lost quorum, unless its users may be out of date.
 func (rt *Router) usableLink(i ring.Index) (_ *proxy.Link, downSince time.Duration) {
-	if v := rt.view; !v.Leased && (rt.memberLostLease() || v.Settings.ClusterUsers) {
+	if v := rt.view; !v.Leased && (rt.memberLostLease() || rt.awaitsLeader() || v.Settings.ClusterUsers) {
 		return nil, v.LeaseLostAt
 	}
 	k := rt.proxy.At(i)

@@ -254,7 +254,7 @@ func (s *Session) tryOneKey(row *command.Row, args [][]byte, raw []byte, slot ui
 	}
 	s.out.record(kind, slot)
 	k.Send(r, slot)
-	if mgr.exec.MayPreSend(row, len(raw)) { // later commands would overtake a pre-sent value on the primary
+	if executor.IsLongWrite(row, len(raw)) { // later commands would overtake a pre-sent value on the primary
 		s.Serialize()
 	}
 	return delay{}

@@ -1,11 +1,11 @@
 package migration
 
 import (
-	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/ringcache/ringcache/internal/feature"
+	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 	"github.com/ringcache/ringcache/server/internal/storage/replicator"
 )
@@ -143,8 +143,7 @@ func TestNewStreamState(t *testing.T) {
 	}
 }
 
-// A starting node forwards requests before it knows the level. Their primary knows it, and so may finish a write after
-// the commands behind it.
+// The client's node may learn of a higher level after the primary, which then finishes some writes asynchronously.
 func TestOrderThroughNodeWithLowerLevel(t *testing.T) {
 	nodes := nodetest.StartReplicated(t)
 	nodes[0].SetLevel(feature.Baseline)
@@ -158,10 +157,13 @@ func TestOrderThroughNodeWithLowerLevel(t *testing.T) {
 		c.WantReply(":2|")
 	})
 	t.Run("long value", func(t *testing.T) {
-		const size = 2 * replicator.ZeroCopyMin
 		c, key := nodes[0].Client(t), nodetest.KeyOn(1, 3, "long")
-		c.Send(nodetest.Encode("SET", key, strings.Repeat("v", size)) + nodetest.Cmd("STRLEN "+key))
+		// Only a value that arrives in pieces is pre-sent, so a node with the higher level must relay it.
+		nodetest.ChangeMap(nodes[1:], func(m *ring.Map) { nodetest.SetReplica(m, nodetest.SlotOf(key), 2, 1) })
+		nodes[2].Client(t).Want("SET "+key+" first", "+OK|")
+		c.Send(nodetest.Encode("SET", key, strings.Repeat("v", 4*replicator.ZeroCopyMin)) + nodetest.Cmd("SET "+key+" last"))
 		c.WantReply("+OK|")
-		c.WantReply(":" + strconv.Itoa(size) + "|")
+		c.WantReply("+OK|")
+		c.Want("STRLEN "+key, ":4|")
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
@@ -18,7 +19,7 @@ const scriptsCall = "scripts"
 // scriptsCaller returns a function that sends a request to another node's script registry.
 func scriptsCaller(ctl *control.Plane) func(context.Context, ring.NodeID, *registry.Request) (*registry.Response, error) {
 	return func(ctx context.Context, to ring.NodeID, q *registry.Request) (*registry.Response, error) {
-		if ctl.Level() < feature.Scripts {
+		if ctl.Level() < feature.Scripts && clock.Mono() < ctl.LeaseUntil() { // without a lease, the level may be unknown
 			return nil, registry.ErrOldNodes
 		}
 		return control.Call[*registry.Response](ctx, ctl, to, scriptsCall, q)

@@ -1,0 +1,55 @@
+package routing
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/server/internal/boottest"
+	"github.com/ringcache/ringcache/server/internal/nodetest"
+)
+
+// TestVirtualRestartWithoutLeader restarts a node in a partition, so that it opens its port. It then reaches a peer
+// before the leader, and so knows neither the protocol level nor the settings that this peer goes by.
+func TestVirtualRestartWithoutLeader(t *testing.T) {
+	boottest.Run(t, 3, boottest.Settings{"appendonly": "no", "hold": "1m"}, func(c *boottest.Cluster) {
+		const peerCut, leaderCut = 8 * time.Second, 20 * time.Second
+		c.SpreadSlots()
+		leader := c.Nodes[slices.IndexFunc(c.Nodes, func(n *boottest.Node) bool { return n.OwnStatus().Leader })]
+		starting, peer := c.Others(leader)[0], c.Others(leader)[1]
+		from, to, counter := c.KeyOn("from", peer, leader), c.KeyOn("to", peer, leader), c.KeyOn("n", peer, leader)
+		peer.Want(":1|", "RPUSH "+from+" x")
+		digest := strings.Split(peer.Do(nodetest.Encode("SCRIPT", "LOAD", "return 42")), "|")[1]
+
+		boottest.CutPower(starting)
+		boottest.Pause(2 * time.Second)
+		for n, lasts := range map[*boottest.Node]time.Duration{peer: peerCut, leader: leaderCut} {
+			c.Links.Cut(starting, n, lasts)
+			c.Links.Cut(n, starting, lasts)
+		}
+		starting.Start()
+		c.Await("the client port", func() bool { return starting.Do("PING") == "+PONG|" })
+		boottest.Pause(peerCut + time.Second)
+
+		starting.Want(":42|", "EVALSHA "+digest+" 0")
+		starting.Want("+OK|", "SCRIPT FLUSH")
+		peer.Want("*1|:0|", "SCRIPT EXISTS "+digest)
+		held := map[string]<-chan string{
+			":1|":   starting.Background("INCR " + counter),
+			"$1|x|": starting.Background("BLMOVE " + from + " " + to + " LEFT RIGHT 0"),
+			":0|":   starting.Background(nodetest.Eval("return redis.call('publish', 'c', 'm')")),
+		}
+		boottest.Pause(time.Second)
+		for want, reply := range held {
+			if len(reply) > 0 {
+				c.T.Fatalf("got %s before the leader was reached, want %s afterwards", <-reply, want)
+			}
+		}
+		for want, reply := range held {
+			if got := <-reply; got != want {
+				c.T.Errorf("got %s, want %s", got, want)
+			}
+		}
+	})
+}

@@ -84,12 +84,11 @@ func TestLostLink(t *testing.T) {
 func TestWritesAreResent(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
-	nd.SetLevel(5) // at this protocol level, commands are forwarded without waiting for long writes
 	c := nd.Client(t)
 	far := nodetest.KeyOn(1, 2, "far")
 	const n = 40
 	var first writeid.ID
-	big := strings.Repeat("x", 1<<20)
+	big := strings.Repeat("x", 1<<20-1<<10) // the session would wait for a longer write
 	go func() {
 		for i := range n {
 			c.Send(nodetest.Encode("SETRANGE", far, fmt.Sprint(i), big))
@@ -354,7 +353,6 @@ func TestFullLinkByBytes(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
 	far := nodetest.KeyOn(1, 2, "far")
-	nd.SetLevel(5) // at this protocol level, commands are forwarded without waiting for long writes
 	c := nd.Client(t)
 	const n = 12
 	go c.Send(strings.Repeat(nodetest.Encode("SET", far, strings.Repeat("x", 8<<20)), n))

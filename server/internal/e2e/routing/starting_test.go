@@ -24,6 +24,7 @@ func TestVirtualRestartWithoutLeader(t *testing.T) {
 
 		boottest.CutPower(starting)
 		boottest.Pause(2 * time.Second)
+		peer.Want("$1|l|", nodetest.Encode("FUNCTION", "LOAD", "#!lua name=l\nredis.register_function('f', function() return 7 end)"))
 		for n, lasts := range map[*boottest.Node]time.Duration{peer: peerCut, leader: leaderCut} {
 			c.Links.Cut(starting, n, lasts)
 			c.Links.Cut(n, starting, lasts)
@@ -38,6 +39,7 @@ func TestVirtualRestartWithoutLeader(t *testing.T) {
 		held := map[string]<-chan string{
 			":1|":   starting.Background("INCR " + counter),
 			"$1|x|": starting.Background("BLMOVE " + from + " " + to + " LEFT RIGHT 0"),
+			":7|":   starting.Background("FCALL f 0"),
 			":0|":   starting.Background(nodetest.Eval("return redis.call('publish', 'c', 'm')")),
 		}
 		boottest.Pause(time.Second)

@@ -8,6 +8,7 @@ import (
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/internal/feature"
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/node"
@@ -19,10 +20,14 @@ const scriptsCall = "scripts"
 // scriptsCaller returns a function that sends a request to another node's script registry.
 func scriptsCaller(ctl *control.Plane) func(context.Context, ring.NodeID, *registry.Request) (*registry.Response, error) {
 	return func(ctx context.Context, to ring.NodeID, q *registry.Request) (*registry.Response, error) {
-		if ctl.Level() < feature.Scripts && clock.Mono() < ctl.LeaseUntil() { // without a lease, the level may be unknown
+		if ctl.Level() < feature.Scripts && clock.Mono() < ctl.LeaseUntil() { // only a lease confirms the level
 			return nil, registry.ErrOldNodes
 		}
-		return control.Call[*registry.Response](ctx, ctl, to, scriptsCall, q)
+		a, err := control.Call[*registry.Response](ctx, ctl, to, scriptsCall, q)
+		if errors.Is(err, rpc.ErrUnknownCall) {
+			return nil, registry.ErrOldNodes
+		}
+		return a, err
 	}
 }
 

@@ -177,6 +177,8 @@ func (reg *Registry) ReadyFunctions(lost time.Duration) bool {
 	switch {
 	case reg.opt.Cluster == nil:
 		return reg.installed()
+	case reg.leased.Load() == 0: // the cluster may have begun to use the catalogue while this node was down
+		return false
 	case reg.isLegacy():
 		return reg.legacyReady(lost)
 	}

@@ -242,6 +242,7 @@ func TestLostLease(t *testing.T) {
 	if n.ReadyFunctions(0) {
 		t.Error("it has just started, and has asked nobody")
 	}
+	n.LeaseRenewed(math.MaxInt64)
 	s.await(t, "the first sync", func() bool { return n.ReadyFunctions(0) && n.CaughtUp() })
 	s.down["b"] = true
 	if err := s.list["a"].Change(&Change{Add: [][]byte{library("one", "f")}}); err != nil {

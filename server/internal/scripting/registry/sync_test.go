@@ -156,7 +156,7 @@ func TestFunctionsBeforeScripts(t *testing.T) {
 		}
 		return healthy.Call(ctx, to, q)
 	}}
-	b.ReadyFunctions(0)
+	b.LeaseRenewed(math.MaxInt64)
 	if <-copying; !b.ReadyFunctions(0) || names(b) != "one" {
 		t.Errorf("it has %q, and is ready: %v", names(b), b.ReadyFunctions(0))
 	}

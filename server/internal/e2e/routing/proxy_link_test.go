@@ -353,15 +353,19 @@ func TestFullLinkByBytes(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
 	far := nodetest.KeyOn(1, 2, "far")
-	c := nd.Client(t)
 	const n = 12
-	go c.Send(strings.Repeat(nodetest.Encode("SET", far, strings.Repeat("x", 8<<20)), n))
+	set := nodetest.Encode("SET", far, strings.Repeat("x", 8<<20))
+	var clients []*nodetest.Client // a session waits for each long write
+	for i := range n {
+		clients = append(clients, nd.Client(t))
+		go clients[i].Send(set)
+	}
 	nodetest.WaitFor(t, "the link to be full", func() bool { return nd.Count(stats.Parked) > 0 })
 	for range n {
 		h, _ := peer.ReadRequest()
 		peer.SendReply(h.ID, "+OK\r\n")
 	}
-	for range n {
+	for _, c := range clients {
 		c.WantReply("+OK|")
 	}
 	nodetest.OnLoop(t, nd.Loops[0], func() {

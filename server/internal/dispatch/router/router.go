@@ -146,11 +146,10 @@ func (rt *Router) awaitsLeader() bool {
 // the outage.
 //
 // A member that has lost its lease forwards nothing: only a leader declares a hung peer down, so a write could end with
-// an unknown outcome. Nor does one that has not heard from the leader, because it would route requests by another
-// protocol level and older settings than its peers expect. A restoring or removed node still forwards, because its lack
-// of a lease is no sign of a lost quorum, unless its users may be out of date.
+// an unknown outcome. A starting or removed node still forwards, because its lack of a lease is no sign of a lost
+// quorum, unless its users may be out of date.
 func (rt *Router) usableLink(i ring.Index) (_ *proxy.Link, downSince time.Duration) {
-	if v := rt.view; !v.Leased && (rt.memberLostLease() || rt.awaitsLeader() || v.Settings.ClusterUsers) {
+	if v := rt.view; !v.Leased && (rt.memberLostLease() || v.Settings.ClusterUsers) {
 		return nil, v.LeaseLostAt
 	}
 	k := rt.proxy.At(i)
@@ -254,6 +253,9 @@ func (rt *Router) dispatch(r *request.Request) (_ request.Verdict, downSince tim
 		return rt.runTransaction(r)
 	case forwarded: // a primary that needs a transaction relies on the session to keep later commands back
 		r.Serial = len(slots) > 1 && rt.exec.MayNeedTransaction(r.Row, r.Args, r.Slots)
+		if r.Serial && r.Row.MayBlock(r.Args) && rt.awaitsLeader() { // the primary would return it, to run as a multiWait
+			return request.MustHold, rt.view.LeaseLostAt
+		}
 		return rt.toPrimary(r, r.Slots[0])
 	}
 	for _, slot := range r.Slots {

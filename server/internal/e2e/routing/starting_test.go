@@ -1,6 +1,7 @@
 package routing
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -11,7 +12,7 @@ import (
 )
 
 // TestVirtualRestartWithoutLeader restarts a node in a partition, so that it opens its port. It then reaches a peer
-// before the leader, and so knows neither the protocol level nor the settings that this peer goes by.
+// before the leader, and so does not know the protocol level. It forwards what it can, and holds the rest.
 func TestVirtualRestartWithoutLeader(t *testing.T) {
 	boottest.Run(t, 3, boottest.Settings{"appendonly": "no", "hold": "1m"}, func(c *boottest.Cluster) {
 		const peerCut, leaderCut = 8 * time.Second, 20 * time.Second
@@ -36,13 +37,20 @@ func TestVirtualRestartWithoutLeader(t *testing.T) {
 		starting.Want(":42|", "EVALSHA "+digest+" 0")
 		starting.Want("+OK|", "SCRIPT FLUSH")
 		peer.Want("*1|:0|", "SCRIPT EXISTS "+digest)
+		starting.Want(":1|", "INCR "+counter)
+		starting.Want("$1|x|", "LMOVE "+from+" "+to+" LEFT RIGHT")
+		starting.Want(":1|", "LLEN "+to)
+		forwarded := func() string { return regexp.MustCompile(`requests_forwarded:\d+`).FindString(starting.Do("INFO")) }
+		before := forwarded()
 		held := map[string]<-chan string{
-			":1|":   starting.Background("INCR " + counter),
-			"$1|x|": starting.Background("BLMOVE " + from + " " + to + " LEFT RIGHT 0"),
+			"$1|x|": starting.Background("BLMOVE " + to + " " + from + " LEFT RIGHT 0"),
 			":7|":   starting.Background("FCALL f 0"),
 			":0|":   starting.Background(nodetest.Eval("return redis.call('publish', 'c', 'm')")),
 		}
 		boottest.Pause(time.Second)
+		if now := forwarded(); now != before || now == "" {
+			c.T.Errorf("a held request was forwarded: %q, then %q", before, now)
+		}
 		for want, reply := range held {
 			if len(reply) > 0 {
 				c.T.Fatalf("got %s before the leader was reached, want %s afterwards", <-reply, want)

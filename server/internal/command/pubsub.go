@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/ringcache/ringcache/server/internal/push/broker"
 	"github.com/ringcache/ringcache/server/resp"
@@ -131,7 +133,19 @@ func mayPublish(c *Ctx, row *Row, args [][]byte) bool {
 	default:
 		source = string(args[1])
 	}
-	return strings.Contains(source, "ublish") || strings.Contains(source, "PUBLISH")
+	return endsWord(source, "ublish") || endsWord(source, "PUBLISH")
+}
+
+// endsWord reports whether a word of source ends with suffix.
+func endsWord(source, suffix string) (found bool) {
+	for {
+		if _, source, found = strings.Cut(source, suffix); !found {
+			return false
+		}
+		if next, _ := utf8.DecodeRuneInString(source); !unicode.IsLetter(next) && next != '_' {
+			return true
+		}
+	}
 }
 
 func channelAt(_ [][]byte, dst []int) ([]int, error) { return append(dst, 1), nil }

@@ -136,12 +136,6 @@ func (rt *Router) memberLostLease() bool {
 	return !rt.view.Leased && rt.view.LeaseLostAt > 0 && rt.view.Self != ring.None
 }
 
-// awaitsLeader reports whether this node is a member without a lease that may not have heard from a leader since it
-// started. Until then, its protocol level is the lowest.
-func (rt *Router) awaitsLeader() bool {
-	return !rt.view.Leased && rt.exec.Level() == feature.Baseline && rt.view.Self != ring.None
-}
-
 // usableLink returns the link to node i if requests may be forwarded on it. Otherwise it returns nil and the start of
 // the outage.
 //
@@ -253,9 +247,6 @@ func (rt *Router) dispatch(r *request.Request) (_ request.Verdict, downSince tim
 		return rt.runTransaction(r)
 	case forwarded: // a primary that needs a transaction relies on the session to keep later commands back
 		r.Serial = len(slots) > 1 && rt.exec.MayNeedTransaction(r.Row, r.Args, r.Slots)
-		if r.Serial && r.Row.MayBlock(r.Args) && rt.awaitsLeader() { // the primary would return it, to run as a multiWait
-			return request.MustHold, rt.view.LeaseLostAt
-		}
 		return rt.toPrimary(r, r.Slots[0])
 	}
 	for _, slot := range r.Slots {

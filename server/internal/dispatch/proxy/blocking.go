@@ -132,19 +132,17 @@ func (l *Link) moved(id uint32, raw []byte) {
 			writeID = command.RequestID{}
 		} // otherwise keep the ID: an earlier primary may have served it, or a duplicate is in flight
 		elapsed := clock.Mono() - b.since
-		// Without a lease, this node may keep the old cluster map or protocol level by which it chose that peer.
-		mayBounce := relayed || !l.proxy.view.Leased
 		until := held + elapsed // keep the remaining hold time if the peer could not serve
-		if !mayBounce || held == 0 || elapsed > l.proxy.view.Settings.Hold {
+		if !relayed || held == 0 || elapsed > l.proxy.view.Settings.Hold {
 			until = l.proxy.view.HoldDeadline()
 		}
 		l.proxy.holder.Hold(b.Request(raw, writeID), until)
-		l.proxy.req.Wake = l.proxy.req.Wake || !mayBounce || elapsed > minBlockedTime
+		l.proxy.req.Wake = l.proxy.req.Wake || !relayed || elapsed > minBlockedTime
 	}
 }
 
-// minBlockedTime is the time at a peer from which a request is assumed to have blocked there. One that returns sooner
-// and may bounce waits for the next cluster map or tick.
+// minBlockedTime is the time at a peer from which a request is assumed to have blocked there. A relayed request that
+// returns sooner could bounce until the peer can serve, so it waits for the next cluster map or tick.
 const minBlockedTime = 50 * time.Millisecond
 
 // retryForOutcome resends a cancelled retry whose sink needs the outcome, and reports whether it did. The peer may only

@@ -175,11 +175,15 @@ func (n *Node) handover(id ring.NodeID) (h control.Handover, err error) {
 // Count returns a statistic, as the loops published it at the end of their last batches.
 func (n *Node) Count(f stats.Metric) int64 { return n.Stats.Totals()[f] }
 
-// SetLevel sets the cluster's protocol level, as this node sees it.
+// SetLevel sets the cluster's protocol level, as this node sees it. A running node also hears of its lease, as from the
+// control plane: until then its broker does not trust a low level.
 func (n *Node) SetLevel(level int) {
 	n.Mu.Lock()
-	defer n.Mu.Unlock()
 	n.ProtocolLevel = level
+	n.Mu.Unlock()
+	if n.Server != nil {
+		n.Broker.LeaseRenewed(n.LeaseUntil())
+	}
 }
 
 // ReplyToHandoffs implements node.Cluster. Like the real control plane, it ignores a release under an older map,

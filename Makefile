@@ -195,7 +195,7 @@ lint: $(LINTERS) ## formatting, linters (vet among them), whether macOS can comp
 	GOGC=200 $(TOOLS)/foreign darwin
 	go tool preprofile -i cmd/cached/default.pgo >/dev/null
 	$(TOOLS)/actionlint -shellcheck= -pyflakes=
-	npx --yes --package typescript@5.9.3 tsc -p server/internal/observe/dashboard
+	npx --yes --package typescript@7.1.2 tsc -p server/internal/observe/dashboard
 
 fmt: $(TOOLS)/gofumpt ## format the source
 	$(TOOLS)/gofumpt -w $$(git ls-files -co --exclude-standard '*.go')

@@ -50,7 +50,7 @@ function replicationTile({ slots, replicas, nodes, unknown_since }, lag) {
 /** @param {Row[]} rows @param {Cluster} cluster */
 function tiles(rows, cluster) {
   const samples = rows.flatMap((m) => m.now);
-  const now = (/** @type {keyof measures} */ name) => orDash(measures[name].format, measures[name].of(samples));
+  const now = (/** @type {keyof typeof measures} */ name) => orDash(measures[name].format, measures[name].of(samples));
   return h("dl.totals", {},
     tile("Hit rate", now("hitRate"), samples.length > 0 && samples.every((s) => s.hits === 0 && s.misses === 0) ? "no key reads" : measures.hitRate.note),
     tile("Throughput", [now("ops"), h("small", {}, " ops/s")], orDash((n) => some(n, "client"), measures.clients.of(samples))),

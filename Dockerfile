@@ -8,7 +8,7 @@
 # platform, and gets one because it ignores an ARG's default in --platform. To cross-build with it, pass the host's
 # platform: --build-arg BUILDPLATFORM=linux/amd64.
 ARG HOSTPLATFORM=linux
-FROM --platform=${BUILDPLATFORM:-$HOSTPLATFORM} docker.io/library/golang:1.26 AS build
+FROM --platform=${BUILDPLATFORM:-$HOSTPLATFORM} docker.io/library/golang:1.27 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download

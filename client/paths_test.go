@@ -35,7 +35,7 @@ func TestImportViaReplaceDirective(t *testing.T) {
 	for _, name := range []string{"ringcache", modulePath} {
 		dir := t.TempDir()
 		for file, text := range map[string]string{
-			"go.mod":  "module user\n\ngo 1.26.0\n\nrequire " + name + " v0.0.0\n\nreplace " + name + " => " + root + "\n",
+			"go.mod":  "module user\n\ngo 1.27.0\n\nrequire " + name + " v0.0.0\n\nreplace " + name + " => " + root + "\n",
 			"main.go": "package main\n\nimport \"" + name + "/client\"\n\nfunc main() { _ = client.Options{} }\n",
 		} {
 			if err := os.WriteFile(filepath.Join(dir, file), []byte(text), 0o600); err != nil {

@@ -1,7 +1,7 @@
 // actionlint has a module of its own, because it does not compile with the YAML library that golangci-lint selects.
 module github.com/ringcache/ringcache/tools/actionlint
 
-go 1.26.0
+go 1.27.0
 
 tool github.com/rhysd/actionlint/cmd/actionlint
 

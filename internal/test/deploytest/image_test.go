@@ -20,7 +20,7 @@ cp -L --parents $tools $(ldd $tools | grep -o '/lib[^ ]*' | sort -u) $m
 mkdir -m 1777 $m/tmp
 buildah config --env PATH=/usr/local/go/bin:/bin --env GOPATH=/go --env GOCACHE=/gocache --env GOPROXY=off \
 	--env GOTOOLCHAIN=local --env HOME=/tmp --env "GOFLAGS=$(go env GOFLAGS)" $c
-buildah commit -q --rm $c docker.io/library/golang:1.26`
+buildah commit -q --rm $c docker.io/library/golang:1.27`
 
 // buildah 1.28 does not predefine BUILDPLATFORM, which only a cross-build needs.
 const buildImage = `
@@ -38,8 +38,8 @@ func TestImageBaseOnArm(t *testing.T) {
 	}
 	t.Setenv("CONTAINERS_STORAGE_CONF", "/run/storage.conf")
 	sh(t, standIn+`
-		c=$(buildah from --pull-never docker.io/library/golang:1.26); buildah config --arch arm64 $c
-		buildah commit -q --rm $c docker.io/library/golang:1.26
+		c=$(buildah from --pull-never docker.io/library/golang:1.27); buildah config --arch arm64 $c
+		buildah commit -q --rm $c docker.io/library/golang:1.27
 		mkdir /run/context; sed '/^WORKDIR /q' Dockerfile >/run/context/Dockerfile
 		buildah bud --pull-never --platform linux/arm64 /run/context`, t.TempDir())
 }

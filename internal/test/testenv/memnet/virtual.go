@@ -1,12 +1,9 @@
 package memnet
 
 import (
-	"runtime"
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // drainTime lets goroutines end that libraries leave waiting for a timer, such as memberlist's probes.
@@ -19,11 +16,6 @@ const drainTime = time.Minute
 // therefore hangs the test; such a lock must be a channel.
 func Test(t *testing.T, fn func(*testing.T, *Network)) {
 	t.Helper()
-	if testenv.Race {
-		// In Go 1.26, the timers of a bubble share one context of the race detector, which crashes if two of them fire
-		// at the same moment. It needs no parallelism to find races.
-		defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	}
 	synctest.Test(t, func(t *testing.T) {
 		t.Cleanup(func() { time.Sleep(drainTime) })
 		fn(t, &Network{})

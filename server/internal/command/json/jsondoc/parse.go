@@ -2,10 +2,9 @@ package jsondoc
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"errors"
 	"slices"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // Parsed is a value with an upper bound of its [Value.Depth].

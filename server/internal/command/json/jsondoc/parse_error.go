@@ -2,12 +2,11 @@ package jsondoc
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"io"
 	"strconv"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 func skipSpace(text []byte, at int) int {

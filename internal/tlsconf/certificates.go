@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 )
 
 const (
@@ -16,6 +17,7 @@ const (
 
 	keyAdvice = "create an RSA, ECDSA (P-256, P-384, P-521) or Ed25519 key, such as with " +
 		"`openssl genpkey -algorithm RSA -out new.key`, and get a certificate for it"
+	mappedAddressAdvice = "get a certificate that writes the address as IPv4, such as 10.0.0.1 instead of ::ffff:10.0.0.1"
 )
 
 var (
@@ -119,8 +121,12 @@ func ReadChain(path string) ([]*x509.Certificate, error) {
 	if err := f.read(path); err != nil {
 		return nil, err
 	}
-	if len(f.unsupported) > 0 {
-		return nil, fmt.Errorf("%w: %s", f.unsupported[0], keyAdvice)
+	if len(f.unsupported) == 0 {
+		return f.certs, nil
 	}
-	return f.certs, nil
+	advice := keyAdvice
+	if strings.Contains(f.unsupported[0].Error(), "IPv4-mapped") { // crypto/x509 has no type for this error
+		advice = mappedAddressAdvice
+	}
+	return nil, fmt.Errorf("%w: %s", f.unsupported[0], advice)
 }

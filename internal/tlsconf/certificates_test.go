@@ -7,6 +7,7 @@ import (
 	"encoding/asn1"
 	"encoding/pem"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"testing"
@@ -17,7 +18,7 @@ func authority(name string, validFor time.Duration, parent *Cert) *Cert {
 	return must(create(&x509.Certificate{Subject: pkix.Name{CommonName: name}, IsCA: true}, validFor, parent))
 }
 
-// withOID returns c as PEM, with the encoding of one object identifier replaced.
+// withOID returns c as PEM, with the encoding of one object identifier or address replaced.
 func withOID(c *Cert, from, to string) []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: certBlock, Bytes: bytes.ReplaceAll(c.TLS.Leaf.Raw, []byte(from), []byte(to))})
 }
@@ -69,6 +70,7 @@ func TestFilesThatOpenSSLAccepts(t *testing.T) {
 
 func TestRefusedFilesGetAdvice(t *testing.T) {
 	o, ca, node := newFiles(t)
+	ipv6 := must(create(&x509.Certificate{IPAddresses: []net.IP{net.IPv6loopback}}, year, ca))
 	for _, c := range []struct {
 		cert, ca []byte
 		want     string
@@ -77,6 +79,7 @@ func TestRefusedFilesGetAdvice(t *testing.T) {
 		{withUnknownCurve(node), ca.CertPEM, "openssl genpkey"},
 		{withOID(node, "\x2a\x86\x48\xce\x3d\x02\x01", "\x2a\x86\x48\xce\x3d\x02\x7f"), ca.CertPEM, "RSA-PSS"},
 		{withOID(node, "\x2a\x86\x48\xce\x3d\x04\x03\x02", "\x2a\x86\x48\xce\x3d\x04\x03\x7f"), ca.CertPEM, "signature is not supported"},
+		{withOID(ipv6, string(net.IPv6loopback), string(net.IPv4(10, 0, 0, 1))), ca.CertPEM, "writes the address as IPv4"},
 		{node.CertPEM, withUnknownCurve(ca), "no usable CA"},
 		{node.CertPEM, slices.Concat(ca.CertPEM, withTrust(ca, nil, nil)[:100]), "truncated"},
 	} {

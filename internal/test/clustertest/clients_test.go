@@ -133,8 +133,8 @@ func exerciseGoRedis(ctx context.Context, t *testing.T, c redis.UniversalClient,
 		}
 		seen := map[string]bool{}
 		it := c.Scan(ctx, 0, prefix+":*", 100).Iterator()
-		for it.Next(ctx) {
-			seen[it.Val()] = true
+		for key := range it.Vals(ctx) {
+			seen[key] = true
 		}
 		if it.Err() != nil || len(seen) != clientKeys-3 {
 			t.Fatalf("%s: SCAN found %d keys, want %d (%v)", prefix, len(seen), clientKeys-3, it.Err())

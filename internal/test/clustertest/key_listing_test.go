@@ -143,11 +143,8 @@ func checkKeyListing(t *testing.T, c *Cluster) {
 func keysAt(ctx context.Context, cl *redis.Client) (keyListing, error) {
 	size, err := cl.DBSize(ctx).Result()
 	listed, lerr := cl.Keys(ctx, "*").Result()
-	var walked []string
 	it := cl.Scan(ctx, 0, "*", 50).Iterator()
-	for it.Next(ctx) {
-		walked = append(walked, it.Val())
-	}
+	walked := slices.Collect(it.Vals(ctx))
 	return keyListing{size, [][]string{listed, walked}}, errors.Join(err, lerr, it.Err())
 }
 

@@ -35,8 +35,8 @@ func (r *replicaChecker) noteKeys(t *testing.T) {
 	defer cl.Close()
 	eventuallyNoError(t, "a list of the keys", func() error {
 		it := cl.Scan(t.Context(), 0, "", 2*digestBatch).Iterator()
-		for it.Next(t.Context()) {
-			r.known[it.Val()] = true
+		for key := range it.Vals(t.Context()) {
+			r.known[key] = true
 		}
 		return it.Err()
 	})

@@ -158,10 +158,7 @@ func (k *typedKeys) checkServices(n *Node, x typedKey) {
 			t.Errorf("%s on %s: %v", call, x.name, err)
 		}
 	}
-	var found []string
-	for it := cl.ScanType(ctx, 0, "", 1000, x.name).Iterator(); it.Next(ctx); {
-		found = append(found, it.Val())
-	}
+	found := slices.Collect(cl.ScanType(ctx, 0, "", 1000, x.name).Iterator().Vals(ctx))
 	if !slices.Contains(found, x.key) || len(found) == len(k.keys) {
 		t.Errorf("SCAN TYPE %s: %q", x.name, found)
 	}

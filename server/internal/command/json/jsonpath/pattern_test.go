@@ -3,6 +3,7 @@ package jsonpath
 import (
 	"regexp"
 	"testing"
+	"unicode"
 	"unicode/utf8"
 )
 
@@ -27,4 +28,11 @@ func FuzzPatternAgreesWithRegexp(f *testing.F) {
 			}
 		}
 	})
+}
+
+// Replicas and journals repeat the path of a write, and each node matches patterns by its own Unicode tables.
+func TestUnicodeVersionIsThatOfTheUpgradeNotes(t *testing.T) {
+	if unicode.Version != "17.0.0" {
+		t.Errorf("Go now has Unicode %s, so patterns match differently than on older nodes: say so in docs/howto/upgrade.md", unicode.Version)
+	}
 }

@@ -119,12 +119,29 @@ func (g *Gen) mutate(words []string, keepKeys bool) [][]byte {
 		}
 	case 2:
 		if i := g.rnd.IntN(len(words)); i > 0 && !keepKeys {
-			words[i] = g.value()
+			if value := g.value(); !isTTL(words, i) || !isNearTTL(value) {
+				words[i] = value
+			}
 		}
 	case 3:
 		words[0] = strings.ToUpper(words[0])
 	}
 	return arguments(words)
+}
+
+// isTTL reports whether argument i is a time to live.
+func isTTL(words []string, i int) bool {
+	switch words[0] {
+	case "setex", "psetex", "expire", "pexpire", "hexpire", "hpexpire", "restore":
+		return i == 2
+	}
+	return strings.EqualFold(words[i-1], "ex") || strings.EqualFold(words[i-1], "px")
+}
+
+// isNearTTL reports whether a key with that time to live could expire during a test, on one server before the other.
+func isNearTTL(value string) bool {
+	n, err := strconv.ParseInt(value, 10, 64)
+	return err == nil && n > 0 && n < leastFarSeconds
 }
 
 func arguments(words []string) [][]byte {
@@ -223,8 +240,10 @@ func (g *Gen) index() string {
 	return strconv.Itoa(g.rnd.IntN(60) - 30)
 }
 
+const leastFarSeconds = 100_000
+
 // farSeconds returns a large number of seconds that is unlikely to repeat.
-func (g *Gen) farSeconds() int64 { return 100_000 + g.rnd.Int64N(1e9) }
+func (g *Gen) farSeconds() int64 { return leastFarSeconds + g.rnd.Int64N(1e9) }
 
 // ttl returns a time to live, usually a long one, in units of 1/perSecond seconds.
 func (g *Gen) ttl(perSecond int64) string {

@@ -1,6 +1,7 @@
 package oracle
 
 import (
+	"regexp"
 	"testing"
 )
 
@@ -103,6 +104,17 @@ func TestStartRedis(t *testing.T) {
 		}
 		if got, err := c.Do(p...); err != nil || string(got) != want {
 			t.Errorf("%q: %q, %v", args, got, err)
+		}
+	}
+}
+
+// TestMutationsKeepExpiryFar guards against keys that expire while two servers are compared.
+func TestMutationsKeepExpiryFar(t *testing.T) {
+	near := regexp.MustCompile(`(?i)(^"(p?setex|p?expire|restore)" "[^"]*"|"[ep]x") "[1-9]\d{0,4}"`)
+	g := NewGen(1, Options{Families: []Family{Strings, Keys}, CrossSlot: true})
+	for range 50_000 {
+		if command := Show(g.Next()); near.MatchString(command) {
+			t.Fatal(command)
 		}
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -108,6 +110,50 @@ func TestConcurrentLargeRequests(t *testing.T) {
 			return
 		}
 	}
+}
+
+// TestLargeValuesMeetAtReplica has two primaries each receive a value at the same time. Their replica cannot refuse
+// either, and must evict more than half of its keys to hold both.
+func TestLargeValuesMeetAtReplica(t *testing.T) {
+	testenv.SoakOnly(t, "it sends hundreds of megabytes")
+	c := startContainers(t, 3, advisedSize(512))
+	c.WaitBalanced()
+	c.fill(t)
+	value, primaries, replica := strings.Repeat("x", 160<<20), c.Nodes[:2], c.Nodes[2]
+	var sent, answered sync.WaitGroup
+	sent.Add(len(primaries))
+	for _, primary := range primaries {
+		key := "large"
+		for !slices.Equal(c.holders(key), []*Node{primary, replica}) {
+			key += "r"
+		}
+		answered.Go(func() {
+			if err := setWithPause(primary, key, value, func() { sent.Done(); sent.Wait() }); err != nil {
+				t.Errorf("SET through %s: %v", primary.Addr(), err)
+			}
+		})
+	}
+	answered.Wait()
+}
+
+// setWithPause sends a SET, and calls pause once, before the request's last bytes.
+func setWithPause(n *Node, key, value string, pause func()) error {
+	pause = sync.OnceFunc(pause)
+	defer pause()
+	conn, err := dialLoadConn(n.Addr(), replyTimeout)
+	if err != nil {
+		return err
+	}
+	defer conn.close()
+	conn.nc.SetDeadline(time.Now().Add(time.Minute))
+	fmt.Fprintf(conn.nc, "*3\r\n$3\r\nSET\r\n$%d\r\n%s\r\n$%d\r\n", len(key), key, len(value))
+	io.WriteString(conn.nc, value) // the read below sees a failure
+	pause()
+	io.WriteString(conn.nc, "\r\n")
+	if reply, err := conn.r.ReadString('\n'); reply != "+OK\r\n" {
+		return fmt.Errorf("the reply is %q: %v", reply, err)
+	}
+	return nil
 }
 
 func patientClient(n *Node) *redis.Client {

@@ -60,7 +60,7 @@ func (t *throttle) updateCeiling(ks *store.Keyspace, currentLimit func() int64, 
 	if was := t.ceiling.Load(); was != 0 {
 		ceiling, limit := int64(0), currentLimit() // read after the ceiling, which an older limit would remove
 		if limit > 0 && ks.OverMemory(limit+limit/usedSlackDivisor) {
-			ceiling = min(was, ks.MemoryUsed()+max(limit/usedSlackDivisor, t.neededBytes()))
+			ceiling = min(was, ks.MemoryUsed()+max(limit/usedSlackDivisor, t.neededBytes(ks, limit)))
 		}
 		t.ceiling.CompareAndSwap(was, ceiling) // if a write raced with this, the next call retries
 	}

@@ -172,7 +172,7 @@ func (mgr *Manager) requestRound(ctx context.Context) (soon bool) {
 		r.state.Store(remoteUnknown) // earlier replies say nothing about a future limit or policy
 		return false
 	}
-	need := ks.MemoryUsed() - limit + max(min(2*r.flow, limit/headroomDivisor), min(mgr.throttle.neededBytes(), limit/2))
+	need := ks.MemoryUsed() - limit + max(min(2*r.flow, limit/headroomDivisor), mgr.throttle.neededBytes(ks, limit))
 	if need <= 0 {
 		r.silentSince, r.fruitless = time.Time{}, 0
 		r.state.Store(remoteUnknown)

@@ -36,14 +36,28 @@ const (
 	bypassDuration   = 10 * time.Millisecond
 )
 
+// mostAwaited returns the most free memory that a write waits for, however large it is.
+func mostAwaited(limit int64) int64 { return limit / 2 }
+
+// mostEvicted returns how far below the limit eviction may go, so that no request empties the cache. Staged values are
+// about to be keys, and count toward what stays. Otherwise a replica, which cannot refuse them, would have to hold
+// those of several primaries in addition to a half full cache.
+func mostEvicted(ks *store.Keyspace, limit int64) int64 {
+	return min(mostAwaited(limit)+ks.StagedBytes(), limit)
+}
+
 // MustWait reports whether a write of n bytes must wait for memory to be freed.
 func (mgr *Manager) MustWait(n int64) bool {
 	limit := mgr.opt.Limit()
-	return limit > 0 && mgr.throttle.mustWait(mgr.opt.Keyspace, limit, n)
+	return limit > 0 && mgr.throttle.mustWait(mgr.opt.Keyspace, limit, min(n, mostAwaited(limit)))
 }
 
-// EvictFor starts to evict keys in the background, if a write of n bytes would have to wait for that.
-func (mgr *Manager) EvictFor(n int64) { mgr.MustWait(n) }
+// EvictFor starts to evict keys in the background, if n more bytes would take memory too far beyond the limit.
+func (mgr *Manager) EvictFor(n int64) {
+	if ks, limit := mgr.opt.Keyspace, mgr.opt.Limit(); limit > 0 {
+		mgr.throttle.mustWait(ks, limit, min(n, mostEvicted(ks, limit)))
+	}
+}
 
 // ShrinkBy starts to evict keys in the background, until they take n bytes less than now.
 func (mgr *Manager) ShrinkBy(n int64) {
@@ -59,7 +73,7 @@ func (mgr *Manager) Exhausted() bool {
 
 // LacksCapacity reports whether a write of n bytes still does not fit after being held.
 func (mgr *Manager) LacksCapacity(limit, n int64) bool {
-	return mgr.throttle.over(mgr.opt.Keyspace, limit, min(n, limit/2))
+	return mgr.throttle.over(mgr.opt.Keyspace, limit, min(n, mostAwaited(limit)))
 }
 
 // MarkFreed records that memory was freed for held writes at the monotonic time at.
@@ -80,7 +94,6 @@ func (mgr *Manager) ReplicaDataAdded(n int64) {
 }
 
 func (t *throttle) mustWait(ks *store.Keyspace, limit, n int64) bool {
-	n = min(n, limit/2)
 	if !t.over(ks, limit, n) || time.Duration(t.bypassUntil.Load()) > clock.Mono() {
 		return false
 	}
@@ -101,12 +114,12 @@ func (t *throttle) mustWait(ks *store.Keyspace, limit, n int64) bool {
 	return true
 }
 
-// neededBytes returns the size of the largest held write, or 0.
-func (t *throttle) neededBytes() int64 {
+// neededBytes returns how far below the limit eviction should go, or 0 if nothing waits for it.
+func (t *throttle) neededBytes(ks *store.Keyspace, limit int64) int64 {
 	if !t.waiting.Load() {
 		return 0
 	}
-	return t.need.Load()
+	return min(t.need.Load(), mostEvicted(ks, limit)) // the limit may have been lowered since
 }
 
 // over reports whether n bytes more would take memory too far beyond the limit.
@@ -132,7 +145,7 @@ func (mgr *Manager) FreeMemory(ctx context.Context) {
 	limit := mgr.opt.Limit()
 	used, resident, evicted := ks.MemoryUsed(), footprint(ks), ks.EvictedBytes()
 	for start := clock.Mono(); t.waiting.Load(); {
-		need, now := min(t.need.Load(), limit/2), time.Now().UnixMilli() // the limit may have been lowered since
+		need, now := t.neededBytes(ks, limit), time.Now().UnixMilli()
 		result := store.EvictNothing
 		if limit > 0 && mgr.opt.Leased() { // the limit may have been removed meanwhile
 			result = ks.Evict(now, max(1, limit-need), SliceBudget, mgr.opt.PrimarySlots())

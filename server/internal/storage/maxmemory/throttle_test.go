@@ -121,3 +121,34 @@ func testRetriesWithoutEviction(t *testing.T, limit, need int64) {
 		t.Errorf("%d keys are left; writes wait: %v; they were tried again %d times", n, mgr.throttle.waiting.Load(), retried)
 	}
 }
+
+// TestStagedValuesCountTowardWhatStays has a full cache receive values that it cannot refuse.
+func TestStagedValuesCountTowardWhatStays(t *testing.T) {
+	const mb, valueBytes = 1 << 20, 10_000
+	for name, test := range map[string]struct {
+		stagedMB, keptMB int64
+		ask              func(mgr *Manager, limit int64)
+	}{
+		"a request":                 {0, 8, (*Manager).ShrinkBy},
+		"a request and some values": {4, 4, (*Manager).ShrinkBy},
+		"a request and many values": {12, 0, (*Manager).ShrinkBy},
+		"many values":               {12, 4, func(mgr *Manager, _ int64) { mgr.EvictFor(12 * mb) }},
+		"a held write":              {12, 8, func(mgr *Manager, limit int64) { mgr.MustWait(limit) }},
+	} {
+		limit := int64(16 * mb)
+		mgr := newTestManager(t, &limit, store.AllKeysLRU)
+		ks := mgr.opt.Keyspace
+		for i := 0; !ks.OverMemory(limit); i++ {
+			mgr.fill(uint16(2*(i%4)), i, valueBytes)
+		}
+		for range test.stagedMB {
+			defer ks.NewStagedValue(mb).Discard()
+		}
+		for test.ask(mgr, limit); mgr.throttle.waiting.Load(); {
+			mgr.FreeMemory(t.Context())
+		}
+		if kept := ks.MemoryUsed(); kept < test.keptMB*mb-mb || kept > test.keptMB*mb+mb {
+			t.Errorf("%s: the keys have %d bytes, want about %d MB", name, kept, test.keptMB)
+		}
+	}
+}

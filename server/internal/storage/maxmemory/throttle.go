@@ -18,14 +18,15 @@ import (
 //   - Letting writers evict in turns of a few milliseconds: memory still grew to 1.5 times the limit.
 //   - Evicting whole pages: a page holds keys of all ages.
 type throttle struct {
-	wake        chan struct{}
-	waiting     atomic.Bool  // whether any write is waiting for memory
-	need        atomic.Int64 // bytes of the largest waiting write
-	floor       atomic.Int64 // footprint when compaction last finished, or when maxmemory was lowered since
-	bypassUntil atomic.Int64 // monotonic ns; until then writes are not held, because nothing can be freed
-	exhaustedAt atomic.Int64 // monotonic, ns: when eviction last found no key
-	lastFreed   atomic.Int64 // monotonic, ns: when memory was last freed while writes were held
-	ceiling     atomic.Int64 // temporary limit in bytes (see ceiling.go); 0 = none
+	wake         chan struct{}
+	waiting      atomic.Bool  // whether any write is waiting for memory
+	need         atomic.Int64 // bytes of the largest waiting write, or that ShrinkBy wants free below the limit
+	unstagedNeed atomic.Int64 // what the last ShrinkBy wanted free, less the values that were staged then
+	floor        atomic.Int64 // footprint when compaction last finished, or when maxmemory was lowered since
+	bypassUntil  atomic.Int64 // monotonic ns; until then writes are not held, because nothing can be freed
+	exhaustedAt  atomic.Int64 // monotonic, ns: when eviction last found no key
+	lastFreed    atomic.Int64 // monotonic, ns: when memory was last freed while writes were held
+	ceiling      atomic.Int64 // temporary limit in bytes (see ceiling.go); 0 = none
 }
 
 const (
@@ -36,15 +37,8 @@ const (
 	bypassDuration   = 10 * time.Millisecond
 )
 
-// mostAwaited returns the most free memory that a write waits for, however large it is.
+// mostAwaited returns the most free memory that a write waits for, so that none empties the cache.
 func mostAwaited(limit int64) int64 { return limit / 2 }
-
-// mostEvicted returns how far below the limit eviction may go, so that no request empties the cache. Staged values are
-// about to be keys, and count toward what stays. Otherwise a replica, which cannot refuse them, would have to hold
-// those of several primaries in addition to a half full cache.
-func mostEvicted(ks *store.Keyspace, limit int64) int64 {
-	return min(mostAwaited(limit)+ks.StagedBytes(), limit)
-}
 
 // MustWait reports whether a write of n bytes must wait for memory to be freed.
 func (mgr *Manager) MustWait(n int64) bool {
@@ -52,17 +46,27 @@ func (mgr *Manager) MustWait(n int64) bool {
 	return limit > 0 && mgr.throttle.mustWait(mgr.opt.Keyspace, limit, min(n, mostAwaited(limit)))
 }
 
-// EvictFor starts to evict keys in the background, if n more bytes would take memory too far beyond the limit.
-func (mgr *Manager) EvictFor(n int64) {
-	if ks, limit := mgr.opt.Keyspace, mgr.opt.Limit(); limit > 0 {
-		mgr.throttle.mustWait(ks, limit, min(n, mostEvicted(ks, limit)))
+// EvictFor starts to evict keys in the background, if a write of n bytes would have to wait for that.
+func (mgr *Manager) EvictFor(n int64) { mgr.MustWait(n) }
+
+// ShrinkBy starts to evict keys in the background, until they take n bytes less than now. It is for a process that
+// lacks memory, and so may go further than for a write: staged values count toward the half that stays. A replica
+// cannot refuse them, and could not hold those of several primaries in addition to a half full cache.
+func (mgr *Manager) ShrinkBy(n int64) {
+	t, ks, limit := &mgr.throttle, mgr.opt.Keyspace, mgr.opt.Limit()
+	if limit <= 0 {
+		return
 	}
+	need := sizing.Footprint(limit) - max(footprint(ks), ks.MemoryUsed()) + n
+	t.unstagedNeed.Store(need - ks.StagedBytes())
+	t.mustWait(ks, limit, min(need, t.mostNeeded(ks, limit)))
 }
 
-// ShrinkBy starts to evict keys in the background, until they take n bytes less than now.
-func (mgr *Manager) ShrinkBy(n int64) {
-	ks := mgr.opt.Keyspace
-	mgr.EvictFor(sizing.Footprint(mgr.opt.Limit()) - max(footprint(ks), ks.MemoryUsed()) + n)
+// mostNeeded returns how far below the limit eviction may go. It falls as staged values are stored or discarded.
+func (t *throttle) mostNeeded(ks *store.Keyspace, limit int64) int64 {
+	half := mostAwaited(limit)
+	forShrinking := min(t.unstagedNeed.Load(), half) + ks.StagedBytes()
+	return min(max(half, forShrinking), limit)
 }
 
 // Exhausted reports whether eviction has just found no key, as under a volatile policy if none has an expiry.
@@ -119,7 +123,7 @@ func (t *throttle) neededBytes(ks *store.Keyspace, limit int64) int64 {
 	if !t.waiting.Load() {
 		return 0
 	}
-	return min(t.need.Load(), mostEvicted(ks, limit)) // the limit may have been lowered since
+	return min(t.need.Load(), t.mostNeeded(ks, limit)) // the limit may have been lowered since
 }
 
 // over reports whether n bytes more would take memory too far beyond the limit.

@@ -129,11 +129,17 @@ func TestStagedValuesCountTowardWhatStays(t *testing.T) {
 		stagedMB, keptMB int64
 		ask              func(mgr *Manager, limit int64)
 	}{
-		"a request":                 {0, 8, (*Manager).ShrinkBy},
-		"a request and some values": {4, 4, (*Manager).ShrinkBy},
-		"a request and many values": {12, 0, (*Manager).ShrinkBy},
-		"many values":               {12, 4, func(mgr *Manager, _ int64) { mgr.EvictFor(12 * mb) }},
-		"a held write":              {12, 8, func(mgr *Manager, limit int64) { mgr.MustWait(limit) }},
+		"a request":                        {0, 8, (*Manager).ShrinkBy},
+		"a request and some values":        {4, 4, (*Manager).ShrinkBy},
+		"a request and many values":        {12, 0, (*Manager).ShrinkBy},
+		"values that the process can hold": {12, 8, func(mgr *Manager, _ int64) { mgr.EvictFor(12 * mb) }},
+		"a value that is stored meanwhile": {6, 8, func(mgr *Manager, _ int64) {
+			staged := mgr.opt.Keyspace.NewStagedValue(6 * mb)
+			mgr.ShrinkBy(12 * mb)
+			staged.Discard()
+			mgr.fill(1, 0, 6*mb) // replica data, which stays
+		}},
+		"a held write": {12, 8, func(mgr *Manager, limit int64) { mgr.MustWait(limit) }},
 	} {
 		limit := int64(16 * mb)
 		mgr := newTestManager(t, &limit, store.AllKeysLRU)

@@ -2,12 +2,11 @@ package clustertest
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/redis/go-redis/v9"
 
 	"github.com/ringcache/ringcache/internal/test/testenv"
 )
@@ -34,17 +33,14 @@ func TestBadScripts(t *testing.T) {
 	longRunOnly(t, "it measures how long others wait")
 	n := Start(t, Options{Nodes: 1}).Nodes[0]
 	ctx := context.Background()
-	runner := n.Client(func(o *redis.Options) { o.ReadTimeout, o.MaxRetries = 2*time.Minute, -1 })
+	runner := connect(t, n.Addr(), "3") // go-redis refuses a reply that nests as deep as a script's may
 	other := n.Client()
 	if err := other.Set(ctx, "other", 1, 0).Err(); err != nil {
 		t.Fatal(err)
 	}
 	for _, bad := range badScripts {
 		ended := make(chan error, 1)
-		go func() {
-			reply, err := runner.Eval(ctx, bad.source, []string{"own"}).Result()
-			ended <- innermost(reply, err)
-		}()
+		go func() { ended <- innermost(runner.Do(byteArgs("EVAL", bad.source, "1", "own")...)) }()
 		if bad.want == "killed" {
 			defer time.AfterFunc(2*time.Second, func() { other.ScriptKill(ctx) }).Stop()
 		}
@@ -73,14 +69,11 @@ func TestBadScripts(t *testing.T) {
 }
 
 // innermost returns the error in a reply. As in Redis, a nesting error appears at the depth where the reply ends.
-func innermost(reply any, err error) error {
-	for err == nil {
-		list, ok := reply.([]any)
-		if !ok || len(list) == 0 {
-			err, _ = reply.(error)
-			break
+func innermost(reply []byte, err error) error {
+	for line := range strings.Lines(string(reply)) {
+		if text, ok := strings.CutPrefix(line, "-"); ok {
+			return errors.New(strings.TrimSpace(text))
 		}
-		reply = list[0]
 	}
 	return err
 }

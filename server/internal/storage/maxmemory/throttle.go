@@ -18,15 +18,15 @@ import (
 //   - Letting writers evict in turns of a few milliseconds: memory still grew to 1.5 times the limit.
 //   - Evicting whole pages: a page holds keys of all ages.
 type throttle struct {
-	wake         chan struct{}
-	waiting      atomic.Bool  // whether any write is waiting for memory
-	need         atomic.Int64 // bytes of the largest waiting write, or that ShrinkBy wants free below the limit
-	unstagedNeed atomic.Int64 // what the last ShrinkBy wanted free, less the values that were staged then
-	floor        atomic.Int64 // footprint when compaction last finished, or when maxmemory was lowered since
-	bypassUntil  atomic.Int64 // monotonic ns; until then writes are not held, because nothing can be freed
-	exhaustedAt  atomic.Int64 // monotonic, ns: when eviction last found no key
-	lastFreed    atomic.Int64 // monotonic, ns: when memory was last freed while writes were held
-	ceiling      atomic.Int64 // temporary limit in bytes (see ceiling.go); 0 = none
+	wake        chan struct{}
+	waiting     atomic.Bool  // whether any write is waiting for memory
+	need        atomic.Int64 // bytes of the largest waiting write, or that ShrinkBy wants free below the limit
+	shrinkTo    atomic.Int64 // bytes that the last ShrinkBy leaves to keys and staged values together; 0 = none
+	floor       atomic.Int64 // footprint when compaction last finished, or when maxmemory was lowered since
+	bypassUntil atomic.Int64 // monotonic ns; until then writes are not held, because nothing can be freed
+	exhaustedAt atomic.Int64 // monotonic, ns: when eviction last found no key
+	lastFreed   atomic.Int64 // monotonic, ns: when memory was last freed while writes were held
+	ceiling     atomic.Int64 // temporary limit in bytes (see ceiling.go); 0 = none
 }
 
 const (
@@ -58,15 +58,17 @@ func (mgr *Manager) ShrinkBy(n int64) {
 		return
 	}
 	need := sizing.Footprint(limit) - max(footprint(ks), ks.MemoryUsed()) + n
-	t.unstagedNeed.Store(need - ks.StagedBytes())
+	t.shrinkTo.Store(max(limit-need+ks.StagedBytes(), limit-mostAwaited(limit)))
 	t.mustWait(ks, limit, min(need, t.mostNeeded(ks, limit)))
 }
 
 // mostNeeded returns how far below the limit eviction may go. It falls as staged values are stored or discarded.
 func (t *throttle) mostNeeded(ks *store.Keyspace, limit int64) int64 {
-	half := mostAwaited(limit)
-	forShrinking := min(t.unstagedNeed.Load(), half) + ks.StagedBytes()
-	return min(max(half, forShrinking), limit)
+	most := mostAwaited(limit)
+	if to := t.shrinkTo.Load(); to > 0 {
+		most = max(most, limit-max(0, to-ks.StagedBytes()))
+	}
+	return most
 }
 
 // Exhausted reports whether eviction has just found no key, as under a volatile policy if none has an expiry.
@@ -186,6 +188,7 @@ func (mgr *Manager) FreeMemory(ctx context.Context) {
 		}
 		t.waiting.Store(false)
 		t.need.Store(0)
+		t.shrinkTo.Store(0)
 		mgr.opt.Retry()
 	}
 }

@@ -158,3 +158,25 @@ func TestStagedValuesCountTowardWhatStays(t *testing.T) {
 		}
 	}
 }
+
+// TestLoweredLimitKeepsHalf lowers the limit while keys are about to be evicted for a staged value.
+func TestLoweredLimitKeepsHalf(t *testing.T) {
+	const mb = 1 << 20
+	for name, ask := range map[string]func(*Manager, int64){"EvictFor": (*Manager).EvictFor, "ShrinkBy": (*Manager).ShrinkBy} {
+		limit := int64(16 * mb)
+		mgr := newTestManager(t, &limit, store.AllKeysLRU)
+		ks := mgr.opt.Keyspace
+		for i := 0; !ks.OverMemory(limit); i++ {
+			mgr.fill(uint16(2*(i%4)), i, 10_000)
+		}
+		staged := ks.NewStagedValue(6 * mb)
+		ask(mgr, 8*mb)
+		limit /= 2
+		for mgr.LimitLowered(); mgr.throttle.waiting.Load(); {
+			mgr.FreeMemory(t.Context())
+		}
+		if staged.Discard(); ks.MemoryUsed() < limit/2-mb/2 {
+			t.Errorf("%s: the keys have %d bytes, of a limit of %d", name, ks.MemoryUsed(), limit)
+		}
+	}
+}

@@ -1,15 +1,19 @@
 package clustertest
 
 import (
+	"bytes"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"hash/crc32"
 	"math"
 	"math/rand/v2"
+	"net"
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -425,7 +429,11 @@ func cachingReader(s *appSession) func() error {
 		InitAddress: []string{s.node.Addr()}, ForceSingleClient: true, DisableRetry: true, PipelineMultiplex: -1,
 		CacheSizeEachConn: 4 << 20, ConnWriteTimeout: appTimeout,
 	}
-	opt.Dialer.Timeout = appTimeout
+	var spy errorSpy
+	opt.DialCtxFn = func(ctx context.Context, addr string, _ *net.Dialer, _ *tls.Config) (_ net.Conn, err error) {
+		spy.Conn, err = s.node.dial(ctx, "tcp", addr)
+		return &spy, err
+	}
 	r, err := rueidis.NewClient(opt)
 	if err != nil {
 		return func() error { return err }
@@ -440,7 +448,7 @@ func cachingReader(s *appSession) func() error {
 		for _, reply := range r.DoMultiCache(s.ctx, absent...) {
 			got, err := reply.ToString()
 			if err := errors.Join(unlessMiss(err), checkValue("a key that was never written", got, "")); err != nil {
-				return err
+				return spy.explain(err)
 			}
 		}
 		old := value
@@ -455,8 +463,31 @@ func cachingReader(s *appSession) func() error {
 			return err != nil || got != old || s.ctx.Err() != nil
 		})
 		if err != nil || s.ctx.Err() != nil {
-			return unlessMiss(err)
+			return spy.explain(unlessMiss(err))
 		}
 		return checkValue(key+" in the client-side cache", got, value)
 	}
+}
+
+// errorSpy remembers the last error reply on a connection, because rueidis does not tell why an EXEC has failed.
+type errorSpy struct {
+	net.Conn
+	last atomic.Value
+}
+
+func (e *errorSpy) Read(p []byte) (int, error) {
+	n, err := e.Conn.Read(p)
+	for line := range bytes.Lines(p[:n]) {
+		if line[0] == '-' {
+			e.last.Store(string(line))
+		}
+	}
+	return n, err
+}
+
+func (e *errorSpy) explain(err error) error {
+	if errors.Is(err, rueidis.ErrDoCacheAborted) {
+		return fmt.Errorf("%w; the last error reply was %.200q", err, e.last.Load())
+	}
+	return err
 }

@@ -75,6 +75,7 @@ type coordinator struct {
 	progress      progress
 	yield         yieldState
 	clock         attemptClock
+	ran           runTime
 	lastKeepalive time.Duration
 	startedAt     time.Duration // when this attempt's work started
 	alive         time.Duration // when its own script, or one that it waits for, last made progress; 0 if never
@@ -266,10 +267,10 @@ func (sm *StateMachine) advance(r *coordinator) {
 			return
 		}
 		if r.batch == nil {
-			r.startedAt, r.yield.reserves = sm.now, false
+			r.startedAt, r.ran, r.yield.reserves = sm.now, runTime{}, false
 			sm.freezeTime(r)
 		} else if sm.holder(r) != NoScript {
-			r.alive = sm.now
+			r.alive, r.ran.wait = sm.now, 0
 		}
 		r.first += len(r.batch)
 		if r.batch = r.work.Next(r.results); isRestart(r.batch) {

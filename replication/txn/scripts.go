@@ -3,6 +3,7 @@ package txn
 import (
 	"iter"
 	"slices"
+	"time"
 
 	"github.com/ringcache/ringcache/internal/slots"
 	"github.com/ringcache/ringcache/internal/writeid"
@@ -41,21 +42,40 @@ type Scripts interface {
 	Undeclared(declared []uint16, used iter.Seq[uint16])
 }
 
-// holder classifies a transaction for its keepalives. A script does not become busy while it waits for a participant,
-// which may be about to fail over. Redis, too, checks the threshold only between a script's commands.
+// runTime measures how long an attempt has run, for busy-reply-threshold. Its waits for participants count, because a
+// script may spend nearly all its time in calls. The longest one does not, because it may be a wait for a failover.
+type runTime struct {
+	total       time.Duration
+	wait        time.Duration // for the current round
+	longestWait time.Duration
+}
+
+// queuer is a [Scripted] work that may return Later because its script cannot start until others have finished.
+type queuer interface{ Queued() bool }
+
+// countRunTime adds the time since the last tick to the attempt's run time.
+func (c *coordinator) countRunTime(passed time.Duration) {
+	if w, ok := c.work.(queuer); ok && c.suspended && w.Queued() {
+		return
+	}
+	t := &c.ran
+	if t.total += passed; !c.suspended {
+		t.wait += passed
+		t.longestWait = max(t.longestWait, t.wait)
+	}
+}
+
+// holder classifies a transaction for its keepalives.
 func (sm *StateMachine) holder(r *coordinator) Holder {
 	w, ok := r.work.(Scripted)
 	if !ok || sm.opt.Scripts == nil || !r.started() {
 		return NoScript
 	}
-	after, ranAt := sm.opt.Scripts.BusyAfter(), r.alive
-	if r.suspended {
-		ranAt = sm.now
-	}
+	after, ran := sm.opt.Scripts.BusyAfter(), r.ran.total-r.ran.longestWait
 	switch function, ok := w.Script(); {
 	case !ok:
 		return NoScript
-	case after <= 0 || (ranAt-r.startedAt).Milliseconds() < after:
+	case after <= 0 || ran.Milliseconds() < after:
 		return Script
 	case function:
 		return BusyFunction

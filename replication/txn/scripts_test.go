@@ -99,16 +99,28 @@ func TestWideTransactionWaitsForScriptsOnce(t *testing.T) {
 	}
 }
 
+func (g *scenario) holder(slot uint16) Holder {
+	return g.nodes[slot%3].n.slots.Get(slot).lockedBy.holder
+}
+
+// delayResult holds back the results from slot on for d, and releases those of lower slots.
+func (g *scenario) delayResult(slot uint16, d time.Duration) {
+	g.hold = func(m Message) bool { return m.Kind == MsgResult && m.Slot >= slot }
+	g.wait(d)
+}
+
 // A participant may be silent for a long --node-timeout before it fails over. That is a pause, and not a busy script.
 func TestScriptBecomesBusyOnlyByRunning(t *testing.T) {
 	g, work := manySlots(t, 3, writes)
 	g.oneRound, g.busyAfter = true, simTimeout
-	holder := func(slot uint16) Holder { return g.nodes[slot%3].n.slots.Get(slot).lockedBy.holder }
 
-	g.hold = func(m Message) bool { return m.Kind == MsgResult && m.Slot == 1 }
+	g.delayResult(1, 0)
 	r := g.submit(0, true, work...)
-	if g.wait(3 * simTimeout); holder(0) != Script {
-		t.Errorf("a script that waits for a participant is holder %d", holder(0))
+	if g.wait(3 * simTimeout); g.holder(0) != Script {
+		t.Errorf("a script that waits for a participant is holder %d", g.holder(0))
+	}
+	if g.delayResult(2, simTimeout/2); g.holder(0) != Script {
+		t.Errorf("a script that continues after its wait is holder %d", g.holder(0))
 	}
 	g.hold = func(Message) bool { return false }
 	if g.wait(simTimeout); !g.ended(r) {
@@ -116,7 +128,27 @@ func TestScriptBecomesBusyOnlyByRunning(t *testing.T) {
 	}
 
 	(&tenant{g: g, slot: 2, takes: 3 * simTimeout}).poll()
-	if g.wait(2 * simTimeout); holder(2) != BusyScript {
-		t.Errorf("a script that computes is holder %d", holder(2))
+	if g.wait(2 * simTimeout); g.holder(2) != BusyScript {
+		t.Errorf("a script that computes is holder %d", g.holder(2))
+	}
+}
+
+// A script may spend nearly all its time in calls on other nodes, whether they are short or long.
+func TestScriptBecomesBusyByItsCalls(t *testing.T) {
+	for each, calls := range map[time.Duration]uint16{simTimeout / 10: 14, 2 * simTimeout: 2} {
+		at, work := map[uint16][]int{0: {0}}, []any{0, writes}
+		for slot := range calls {
+			at[slot+1], work = []int{1}, append(work, int(slot+1), writes)
+		}
+		g := newScenario(t, at)
+		g.oneRound, g.busyAfter = true, simTimeout
+		g.delayResult(1, 0)
+		g.submit(0, true, work...)
+		for slot := range calls {
+			g.delayResult(slot+1, each)
+		}
+		if g.holder(0) != BusyScript {
+			t.Errorf("in call %d of %v each, the script is holder %d", calls, each, g.holder(0))
+		}
 	}
 }

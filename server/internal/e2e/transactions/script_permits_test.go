@@ -3,6 +3,7 @@ package transactions
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 	"github.com/ringcache/ringcache/server/internal/scripting/registry"
@@ -32,4 +33,28 @@ func TestScriptsWaitForLocksWithoutPermit(t *testing.T) {
 	if got := waiters[0].Reply() + waiters[1].Reply(); got != ":1|:2|" && got != ":2|:1|" {
 		t.Errorf("the waiting scripts got %q", got)
 	}
+}
+
+// The scripts that hold all permits may be waiting for a failover. The next one has its locks, but has not run, so the
+// clients of its slots wait too.
+func TestVirtualQueuedScriptIsNotBusy(t *testing.T) {
+	nodetest.InVirtualTime(t, func(t *testing.T) {
+		const threshold = 2 * time.Second
+		settings := nodetest.DefaultSettings()
+		settings.BusyAfter = threshold.Milliseconds()
+		nd := nodetest.StartWithNodeTimeout(t, 2, 2, 1, settings)[0]
+		for range registry.MaxLongScripts {
+			nd.Executor.Scripts.WaitPermit(nil)
+		}
+		local, remote := nodetest.KeyOn(0, 2, "local"), nodetest.KeyOn(1, 2, "remote")
+		nd.Client(t).SendRawMulti(nodetest.Eval("redis.call('incr', KEYS[1]) return redis.call('incr', KEYS[2])", local, remote))
+		nodetest.WaitFor(t, "the script to have its slot", nd.Keyspace.AnyTxnLocked)
+		reader := nd.Client(t)
+		reader.Send(nodetest.Cmd("GET " + local))
+		if <-time.After(2 * threshold); !reader.Silent() {
+			t.Fatalf("the reader got %s", reader.Reply())
+		}
+		nd.Executor.Scripts.ReleasePermit()
+		reader.WantReply("$1|1|")
+	})
 }

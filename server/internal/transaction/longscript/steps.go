@@ -52,6 +52,7 @@ func (a *attempt) next(results [][]byte) []txn.Step {
 		case a.replies == nil:
 			a.rate(evictionPenalty)
 			a.replies, a.cancelled = make(chan []byte, 1), make(chan struct{})
+			a.queued.Store(true)
 			a.Unlock()
 			a.w.runner.Go(a.run)
 			a.Lock()

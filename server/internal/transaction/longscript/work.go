@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"sync"
+	"sync/atomic"
 
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/replication/txn"
@@ -137,6 +138,10 @@ func (w *Work) Script() (function, ok bool) {
 	return function, true
 }
 
+// Queued reports whether the script waits for a permit, which does not count toward busy-reply-threshold. The scripts
+// that hold the permits may be waiting for a failover.
+func (w *Work) Queued() bool { return w.attempt.queued.Load() }
+
 func (w *Work) firstScript() (function bool, args [][]byte) {
 	for _, p := range w.list {
 		if p.Row != nil && p.Row.RunsScript() {
@@ -155,6 +160,7 @@ type attempt struct {
 	stopper   engine.Stopper
 	replies   chan []byte   // replies to the script's commands; nil without a goroutine
 	cancelled chan struct{} // closed by cancel; nil without a goroutine
+	queued    atomic.Bool   // the goroutine waits for a permit
 	once      sync.Once
 	membership
 	cost runCost
@@ -208,6 +214,7 @@ func (a *attempt) run() {
 	w := a.w
 	reply, undo := errorReply("ERR "+errInterrupted.Error()), true
 	if w.runner.Scripts.WaitPermit(a.cancelled) {
+		a.queued.Store(false)
 		w.running.Resume(&a.stopper)
 		reply, undo = a.runAll()
 		w.runner.Scripts.ReleasePermit()

@@ -360,17 +360,17 @@ func (l *lifecycle) checkRebalance() error {
 	return err
 }
 
-// isIrreplaceable reports whether a move concerns only replicas on stopped nodes, while too few nodes run to take their
-// place. A plan omits those replicas, but the controller keeps them: see pass.reached.
+// isIrreplaceable reports whether a move concerns only replicas on stopped or drained nodes, while too few others can
+// take their place. A plan omits those replicas, but the controller keeps them: see pass.reached.
 func (l *lifecycle) isIrreplaceable(m ring.Move) bool {
-	runs := func(i ring.Index) bool { return l.nodes[l.Map.ID(i)].on() }
+	takesSlots := func(i ring.Index) bool { return l.nodes[l.Map.ID(i)].on() && !l.Map.Nodes[i].Draining }
 	places := 0
 	for i := range l.Map.Nodes {
-		if runs(ring.Index(i)) && !l.Map.Nodes[i].Draining {
+		if takesSlots(ring.Index(i)) {
 			places++
 		}
 	}
-	return places <= l.Replicas && !m.Moved() && !slices.ContainsFunc(slices.Concat(m.Add, m.Drop), runs)
+	return places <= l.Replicas && !m.Moved() && !slices.ContainsFunc(slices.Concat(m.Add, m.Drop), takesSlots)
 }
 
 // exactRanges returns the ranges of CLUSTER SLOTS before shortening.
@@ -433,6 +433,10 @@ func TestClusterLifecycle(t *testing.T) {
 	for seed := range testenv.Seeds(t, testenv.Iterations(12, 1)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { runLifecycle(t, seed) })
 	}
+	t.Run("a drained and a stopped node", func(t *testing.T) {
+		testenv.SoakOnly(t, "it computes for seconds")
+		runLifecycle(t, 16710961403897425283)
+	})
 }
 
 func runLifecycle(t *testing.T, seed uint64) {

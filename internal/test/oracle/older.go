@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"testing"
 
 	"github.com/ringcache/ringcache/internal/decimal"
 	"github.com/ringcache/ringcache/internal/test/testenv"
@@ -113,12 +114,14 @@ var isOlder atomic.Bool
 // Older reports whether the redis-server that was started last is 7.0.
 func Older() bool { return isOlder.Load() }
 
-// serverVersions maps the address of each started redis-server to its version.
+// serverVersions maps the address of each running reference server to its version.
 var serverVersions sync.Map
 
-func recordVersion(addr, version string) {
+func recordVersion(t testing.TB, addr, version string) {
+	t.Helper()
 	isOlder.Store(version != testenv.TargetVersion)
 	serverVersions.Store(addr, version)
+	t.Cleanup(func() { serverVersions.Delete(addr) }) // another server may get the port
 }
 
 // isKnownDifference reports whether a version difference or a Redis 7.2.4 bug explains a mismatch.

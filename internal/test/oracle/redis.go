@@ -30,7 +30,7 @@ func StartRedis(t testing.TB, options ...string) (addr string) {
 	t.Helper()
 	_, version := testenv.ReferenceRedis(t)
 	addr = testenv.RedisServer(t, options...)
-	recordVersion(addr, version)
+	recordVersion(t, addr, version)
 	return addr
 }
 

@@ -429,10 +429,13 @@ func cachingReader(s *appSession) func() error {
 		InitAddress: []string{s.node.Addr()}, ForceSingleClient: true, DisableRetry: true, PipelineMultiplex: -1,
 		CacheSizeEachConn: 4 << 20, ConnWriteTimeout: appTimeout,
 	}
-	var spy errorSpy
-	opt.DialCtxFn = func(ctx context.Context, addr string, _ *net.Dialer, _ *tls.Config) (_ net.Conn, err error) {
-		spy.Conn, err = s.node.dial(ctx, "tcp", addr)
-		return &spy, err
+	var last lastError
+	opt.DialCtxFn = func(ctx context.Context, addr string, _ *net.Dialer, _ *tls.Config) (net.Conn, error) {
+		nc, err := s.node.dial(ctx, "tcp", addr)
+		if err != nil {
+			return nil, err
+		}
+		return errorSpy{nc, &last}, nil
 	}
 	r, err := rueidis.NewClient(opt)
 	if err != nil {
@@ -448,7 +451,7 @@ func cachingReader(s *appSession) func() error {
 		for _, reply := range r.DoMultiCache(s.ctx, absent...) {
 			got, err := reply.ToString()
 			if err := errors.Join(unlessMiss(err), checkValue("a key that was never written", got, "")); err != nil {
-				return spy.explain(err)
+				return last.explain(err)
 			}
 		}
 		old := value
@@ -463,31 +466,34 @@ func cachingReader(s *appSession) func() error {
 			return err != nil || got != old || s.ctx.Err() != nil
 		})
 		if err != nil || s.ctx.Err() != nil {
-			return spy.explain(unlessMiss(err))
+			return last.explain(unlessMiss(err))
 		}
 		return checkValue(key+" in the client-side cache", got, value)
 	}
 }
 
-// errorSpy remembers the last error reply on a connection, because rueidis does not tell why an EXEC has failed.
+// lastError is a client's last error reply. rueidis does not tell why an EXEC has failed.
+type lastError struct{ reply atomic.Value }
+
+// errorSpy records the error replies of one connection.
 type errorSpy struct {
 	net.Conn
-	last atomic.Value
+	last *lastError
 }
 
-func (e *errorSpy) Read(p []byte) (int, error) {
+func (e errorSpy) Read(p []byte) (int, error) {
 	n, err := e.Conn.Read(p)
 	for line := range bytes.Lines(p[:n]) {
 		if line[0] == '-' {
-			e.last.Store(string(line))
+			e.last.reply.Store(string(line))
 		}
 	}
 	return n, err
 }
 
-func (e *errorSpy) explain(err error) error {
+func (e *lastError) explain(err error) error {
 	if errors.Is(err, rueidis.ErrDoCacheAborted) {
-		return fmt.Errorf("%w; the last error reply was %.200q", err, e.last.Load())
+		return fmt.Errorf("%w; the last error reply was %.200q", err, e.reply.Load())
 	}
 	return err
 }

@@ -47,24 +47,24 @@ func isLater(steps []Step) bool { return len(steps) == 1 && len(steps[0].Slots) 
 
 // coordinator is the coordinator's state of one transaction.
 type coordinator struct {
-	id         ID
-	previous   ID // the last attempt, whose local slots may be about to be unlocked
-	request    writeid.ID
-	work       Work
-	coordSlot  uint16
-	term       uint64   // term of coordSlot
-	slots      []uint16 // ascending
-	locks      smallMap[uint16, SlotLock]
-	requested  smallMap[uint16, struct{}] // slots whose lock was requested
-	cursor     int                        // slots before this index are locked or requested
-	tries      int
-	bytes      int                   // size of the commands and results of all attempts
-	declared   int                   // number of slots known in advance
-	backingOff bool                  // the transaction restarts at the next resend
-	cancelled  bool                  // the work must not continue or restart; set by Cancel
-	lastStep   smallMap[uint16, int] // by slot: number of the last step that uses it
+	id        ID
+	previous  ID // the last attempt, whose local slots may be about to be unlocked
+	request   writeid.ID
+	work      Work
+	term      uint64   // term of coordSlot
+	slots     []uint16 // ascending
+	locks     smallMap[uint16, SlotLock]
+	requested smallMap[uint16, struct{}] // slots whose lock was requested
+	cursor    int                        // slots before this index are locked or requested
+	tries     int
+	bytes     int                   // size of the commands and results of all attempts
+	declared  int                   // number of slots known in advance
+	lastStep  smallMap[uint16, int] // by slot: number of the last step that uses it
 	round
 	shortcuts     shortcuts
+	coordSlot     uint16
+	backingOff    bool // the transaction restarts at the next resend
+	cancelled     bool // the work must not continue or restart; set by Cancel
 	suspended     bool // Work.Next has returned Later
 	writes        bool // a command may have changed something
 	preparing     bool

@@ -53,11 +53,27 @@ type runTime struct {
 // queuer is a [Scripted] work that may return Later because its script cannot start until others have finished.
 type queuer interface{ Queued() bool }
 
-// countRunTime adds the time since the last tick to the attempt's run time.
-func (c *coordinator) countRunTime(passed time.Duration) {
-	if w, ok := c.work.(queuer); ok && c.suspended && w.Queued() {
-		return
+// countRunTimes adds the time since the last tick to each attempt's run time. A script's wait to start counts only
+// behind a busy script, because scripts that are not busy may be waiting for a failover.
+func (sm *StateMachine) countRunTimes(passed time.Duration) {
+	var queued []*coordinator
+	anyBusy := false
+	for _, r := range sm.coordinators {
+		if w, ok := r.work.(queuer); ok && r.suspended && w.Queued() {
+			queued = append(queued, r)
+			continue
+		}
+		r.countRunTime(passed)
+		anyBusy = anyBusy || sm.holder(r).IsBusy()
 	}
+	if anyBusy {
+		for _, r := range queued {
+			r.countRunTime(passed)
+		}
+	}
+}
+
+func (c *coordinator) countRunTime(passed time.Duration) {
 	t := &c.ran
 	if t.total += passed; !c.suspended {
 		t.wait += passed

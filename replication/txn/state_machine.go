@@ -306,9 +306,7 @@ func (sm *StateMachine) Acked(slot uint16) {
 
 // Tick advances the clock, resends messages and expires locks.
 func (sm *StateMachine) Tick(now time.Duration) {
-	for _, r := range sm.coordinators {
-		r.countRunTime(now - sm.now)
-	}
+	sm.countRunTimes(now - sm.now)
 	if sm.now = now; sm.slots.Len() == 0 {
 		sm.unused, sm.inbox = nil, nil
 	}

@@ -2,6 +2,7 @@ package transactions
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -57,4 +58,31 @@ func TestVirtualQueuedScriptIsNotBusy(t *testing.T) {
 		nd.Executor.Scripts.ReleasePermit()
 		reader.WantReply("$1|1|")
 	})
+}
+
+// Behind a busy script, a permit may take a minute. The clients of the queued script's slots must not wait that long.
+func TestScriptQueuedBehindBusyScriptIsBusy(t *testing.T) {
+	settings := nodetest.DefaultSettings()
+	settings.BusyAfter = 50
+	nd := nodetest.StartWithNodeTimeout(t, 2, 2, 1, settings)[0]
+	for range registry.MaxLongScripts - 1 {
+		nd.Executor.Scripts.WaitPermit(nil)
+	}
+	reader := nd.Client(t)
+	wantBusy := func(key string) {
+		t.Helper()
+		nodetest.WaitFor(t, "BUSY for "+key, func() bool { return strings.HasPrefix(reader.Do("GET "+key), "-BUSY") })
+	}
+	hot, local, remote := nodetest.KeyOn(0, 2, "hot"), nodetest.KeyOn(0, 2, "local"), nodetest.KeyOn(1, 2, "remote")
+	endless := nd.Client(t)
+	endless.Send(nodetest.Eval("while true do redis.call('get', KEYS[1]) end", hot))
+	wantBusy(hot)
+
+	nd.Client(t).SendRawMulti(nodetest.Eval("redis.call('incr', KEYS[1]) return redis.call('incr', KEYS[2])", local, remote))
+	wantBusy(local)
+	wantBusy(remote)
+	if err := nd.Executor.Scripts.KillLocal(registry.KindScript); err != nil {
+		t.Fatal(err)
+	}
+	endless.Reply()
 }

@@ -138,8 +138,7 @@ func (w *Work) Script() (function, ok bool) {
 	return function, true
 }
 
-// Queued reports whether the script waits for a permit, which does not count toward busy-reply-threshold. The scripts
-// that hold the permits may be waiting for a failover.
+// Queued reports whether the script waits for a permit, so that it cannot be busy by itself.
 func (w *Work) Queued() bool { return w.attempt.queued.Load() }
 
 func (w *Work) firstScript() (function bool, args [][]byte) {

@@ -16,6 +16,9 @@ import (
 	"github.com/ringcache/ringcache/server/internal/push/broker"
 )
 
+// fenceLife is how long other clients wait for a subscription at most.
+const fenceLife = 250 * time.Millisecond
+
 // forgetSubscriptions has a node learn no subscriptions of other nodes until the result is called.
 func forgetSubscriptions(t *testing.T, nd *nodetest.Node) (learn func()) {
 	t.Helper()
@@ -49,12 +52,16 @@ func TestVirtualSubscribeIsNotAwaited(t *testing.T) {
 				nodes := nodetest.Start(t, 2, 2)
 				sub, reader := nodes[0].Subscriber(t, "old"), nodes[0].Client(t)
 				learn := forgetSubscriptions(t, nodes[1])
+				began := time.Now()
 				for _, raw := range writes {
 					sub.SendAndWaitForRead(t, nodes[0], raw)
 				}
 				reader.SendAndWaitForRead(t, nodes[0], nodetest.Cmd("GET "+nodetest.KeyOn(0, 2, "result")))
 				learn()
 				reader.WantReply("$-1|")
+				if took := time.Since(began); !netloop.Portable && took >= fenceLife {
+					t.Skipf("after %v of real time, the fence may have expired", took)
+				}
 				if n := nodes[1].Broker.CountReceivers(broker.Channel, []byte("new")); n != 1 {
 					t.Errorf("when GET is answered, the other node knows of %d subscribers", n)
 				}
@@ -108,7 +115,7 @@ func TestVirtualFenceEndsWithConfirmation(t *testing.T) {
 				learn()
 				sub.Reply()
 				other.Want("PING", "+PONG|")
-				if took := time.Since(began); netloop.Portable && took >= 250*time.Millisecond {
+				if took := time.Since(began); netloop.Portable && took >= fenceLife {
 					t.Errorf("PING was answered after %v of virtual time", took)
 				}
 			})

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/ringcache/ringcache/internal/test/testenv"
+	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
@@ -166,6 +167,40 @@ func TestRemovedVoterStops(t *testing.T) {
 		awaitRemoved(t, x)
 		x.node.AwaitVoteRevoked(t.Context())
 		x.kill()
+		ready(t, newTestNode(t, one.addr()).mustStart()) // joining needs a quorum
+	})
+}
+
+// TestRemovedLeaderStepsDown has a node lead after its removal, as when an election or a leadership transfer coincides
+// with that. Only another leader can revoke its vote, without which the one remaining node would have no quorum.
+func TestRemovedLeaderStepsDown(t *testing.T) {
+	testenv.CheckOnly(t, "it takes half a second, and shorter tests cover the basics")
+	runVirtual(t, func(t *testing.T) {
+		one := newTestNode(t).mustStart()
+		gone := []*testNode{newTestNode(t, one.addr()), newTestNode(t, one.addr())}
+		for _, n := range gone {
+			n.tune = func(c *Config) { c.Self.Weight = 0 }
+			ready(t, n.mustStart())
+		}
+		settled(t, one, gone[0], gone[1])
+		wait(t, "three voters", func() bool { return gone[0].node.hasVote() && gone[1].node.hasVote() })
+		wait(t, "a leader without slots", func() bool {
+			if leading(one) != nil {
+				_ = one.node.cons.Load().LeadershipTransfer().Error() // retried on failure
+			}
+			return leading(gone...) != nil
+		})
+		x := leading(gone...)
+		if _, err := x.node.Propose(t.Context(), ring.RemoveNode{ID: x.node.Self()}); err != nil {
+			t.Fatal(err)
+		}
+		other := without(gone, x)[0].node.Self()
+		wait(t, "the other node to be removed", func() bool { return one.node.Remove(t.Context(), other) == nil })
+		for _, n := range gone {
+			awaitRemoved(t, n)
+			n.node.AwaitVoteRevoked(t.Context())
+			n.kill()
+		}
 		ready(t, newTestNode(t, one.addr()).mustStart()) // joining needs a quorum
 	})
 }

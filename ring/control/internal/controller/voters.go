@@ -330,21 +330,21 @@ func (s *State) voterToDemoteFirst(leaver ring.NodeID) (down *ring.Node) {
 
 // stepsDown reports whether the leader should give up its vote and a healthy voter can take over.
 func (s *State) stepsDown() bool {
+	canTakeOver := func(n ring.Node) bool {
+		return n.ID != s.Self && s.Voters[n.ID] && !s.shouldYieldVote(&n) && !s.cannotVote(&n) && s.StateOf(&n) != StateSuspect
+	}
+	return s.leaderYieldsVote() && slices.ContainsFunc(s.Map.Nodes, canTakeOver)
+}
+
+// leaderYieldsVote reports whether the leader should lose its vote, which only its successor revokes.
+func (s *State) leaderYieldsVote() bool {
 	self := s.Map.Node(s.Map.IndexOf(s.Self))
 	if self == nil {
-		return false
+		return true // a removed node can be elected until it has lost its vote
 	}
 	goesFirst := func(n ring.Node) bool { return n.ID != s.Self && s.Voters[n.ID] && s.unfitVoter(&n) }
 	replaced := s.isLeaving(self) && s.votes()%2 == 0 && !slices.ContainsFunc(s.Map.Nodes, goesFirst)
-	if !replaced && !s.shouldYieldVote(self) {
-		return false
-	}
-	for i := range s.Map.Nodes {
-		if n := &s.Map.Nodes[i]; n != self && s.Voters[n.ID] && !s.shouldYieldVote(n) && !s.cannotVote(n) && s.StateOf(n) != StateSuspect {
-			return true
-		}
-	}
-	return false
+	return replaced || s.shouldYieldVote(self)
 }
 
 // onlyVoter returns the sole voter, or "" if there are several.

@@ -5,8 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
@@ -29,10 +27,7 @@ func (l *leadership) transferTo(to ring.NodeID, s *State, spawn func(func())) {
 	l.plane.log.Warn("the leader has bad links: transferring leadership", "to", controller.AddrIn(s.Map, to))
 	spawn(func() {
 		defer l.voterBusy.Store(false)
-		err := l.cons.futures.do(l.ctx, func() raft.Future {
-			return l.cons.LeadershipTransferToServer(raft.ServerID(to), raft.ServerAddress(to))
-		})
-		if err != nil && l.ctx.Err() == nil {
+		if err := l.cons.transferLeadershipTo(l.ctx, to); err != nil && l.ctx.Err() == nil {
 			l.plane.log.Warn("could not transfer leadership", "err", err)
 			l.abdicate()
 		}

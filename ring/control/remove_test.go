@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/ring"
@@ -202,5 +203,30 @@ func TestRemovedLeaderStepsDown(t *testing.T) {
 			n.kill()
 		}
 		ready(t, newTestNode(t, one.addr()).mustStart()) // joining needs a quorum
+	})
+}
+
+// TestLeaderChoosesItsSuccessor drains two of three voters. The third has the shortest log, so Raft would have the
+// drained ones transfer leadership to each other.
+func TestLeaderChoosesItsSuccessor(t *testing.T) {
+	testenv.CheckOnly(t, "it takes half a second, and shorter tests cover the basics")
+	runVirtual(t, func(t *testing.T) {
+		c := formOnBadDisks(t, 3)
+		stays := c.nodes[2]
+		wait(t, "three voters", func() bool { return c.nodes[1].node.hasVote() && stays.node.hasVote() })
+		c.setDelay(5*time.Millisecond, stays)
+		first := stays.node.cons.Load().CurrentTerm()
+		for _, x := range []*testNode{c.nodes[1], c.nodes[0]} {
+			wait(t, "the drain to begin", func() bool {
+				_, err := stays.node.Drain(t.Context(), x.node.Self(), true)
+				return err == nil
+			})
+		}
+		wait(t, "the remaining node to lead", func() bool {
+			if elections := stays.node.cons.Load().CurrentTerm() - first; elections > 2 {
+				t.Fatalf("there were %d elections", elections)
+			}
+			return leading(stays) != nil
+		})
 	})
 }

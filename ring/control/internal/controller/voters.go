@@ -329,11 +329,20 @@ func (s *State) voterToDemoteFirst(leaver ring.NodeID) (down *ring.Node) {
 }
 
 // stepsDown reports whether the leader should give up its vote and a healthy voter can take over.
-func (s *State) stepsDown() bool {
-	canTakeOver := func(n ring.Node) bool {
-		return n.ID != s.Self && s.Voters[n.ID] && !s.shouldYieldVote(&n) && !s.cannotVote(&n) && s.StateOf(&n) != StateSuspect
+func (s *State) stepsDown() bool { return s.leaderYieldsVote() && Successor(s) != "" }
+
+// Successor returns the voter that takes over if the leader steps down, or "". Raft would choose the one with the
+// longest log, which may have to step down too. Of several, it is the one heard last, so a retry may get another.
+func Successor(s *State) (best ring.NodeID) {
+	for i := range s.Map.Nodes {
+		n := &s.Map.Nodes[i]
+		healthy := !s.cannotVote(n) && s.StateOf(n) != StateSuspect
+		mayTakeOver := n.ID != s.Self && s.Voters[n.ID] && healthy && !s.shouldYieldVote(n)
+		if mayTakeOver && (best == "" || s.silentFor(n.ID) < s.silentFor(best)) {
+			best = n.ID
+		}
 	}
-	return s.leaderYieldsVote() && slices.ContainsFunc(s.Map.Nodes, canTakeOver)
+	return best
 }
 
 // leaderYieldsVote reports whether the leader should lose its vote, which only its successor revokes.

@@ -126,15 +126,26 @@ func (pl *Plane) Removed() <-chan struct{} { return pl.removed }
 
 // AwaitVoteRevoked waits until this removed node may stop without endangering the quorum; see awaitRaftRemoval. The
 // wait is bounded, because a node that was removed during a partition never receives the new Raft configuration.
+// On a member it returns at once.
 func (pl *Plane) AwaitVoteRevoked(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, revokeTimeouts*pl.cfg.NodeTimeout)
 	defer cancel()
-	for pl.hasVote() {
+	for pl.hasLeftMap() && pl.hasVote() {
 		select {
 		case <-ctx.Done():
 			return
 		case <-time.After(removeEvery):
 		}
+	}
+}
+
+// hasLeftMap reports whether this node was removed. Its own map can show that before the leader says so.
+func (pl *Plane) hasLeftMap() bool {
+	select {
+	case <-pl.ready:
+		return pl.isRemoved() || pl.Map().IndexOf(pl.Self()) == ring.None
+	default: // the map may predate the node's admission
+		return pl.isRemoved()
 	}
 }
 

@@ -206,6 +206,7 @@ func (s *shutdown) leave(srv *node.Server, ctl *control.Plane, timeout time.Dura
 	if !d.Alone && ctl.Resign(ctx) && d.Safe {
 		d = srv.Leave(ctx, began, s.isQuick, observe) // confirm with the new leader, which has newer state
 	}
+	ctl.AwaitVoteRevoked(ctx) // a removed node has nothing to hand over, but may still vote
 	unfinished := !d.Safe && d.Left != 0
 	needsJournal := d.Alone || d.OnDisk > 0 || unfinished // even without keys: the journal may lack their deletion
 	if needsJournal {

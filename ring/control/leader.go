@@ -179,10 +179,9 @@ func (l *leadership) controlLoop() {
 			})
 		}
 		if d.StepDown && d.Voter == nil && l.voterBusy.CompareAndSwap(false, true) {
-			to := controller.Successor(&s)
 			background.Go(func() {
 				defer l.voterBusy.Store(false)
-				if err := l.cons.transferLeadershipTo(l.ctx, to); err != nil {
+				if err := l.cons.transferLeadership(l.ctx); err != nil {
 					n.log.Debug("could not transfer leadership", "err", err)
 				}
 			})

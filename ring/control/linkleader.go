@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
@@ -27,7 +29,10 @@ func (l *leadership) transferTo(to ring.NodeID, s *State, spawn func(func())) {
 	l.plane.log.Warn("the leader has bad links: transferring leadership", "to", controller.AddrIn(s.Map, to))
 	spawn(func() {
 		defer l.voterBusy.Store(false)
-		if err := l.cons.transferLeadershipTo(l.ctx, to); err != nil && l.ctx.Err() == nil {
+		err := l.cons.futures.do(l.ctx, func() raft.Future {
+			return l.cons.LeadershipTransferToServer(raft.ServerID(to), raft.ServerAddress(to))
+		})
+		if err != nil && l.ctx.Err() == nil {
 			l.plane.log.Warn("could not transfer leadership", "err", err)
 			l.abdicate()
 		}

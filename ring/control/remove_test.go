@@ -206,9 +206,9 @@ func TestRemovedLeaderStepsDown(t *testing.T) {
 	})
 }
 
-// TestLeaderChoosesItsSuccessor drains two of three voters. The third has the shortest log, so Raft would have the
+// TestLeaderYieldsLast drains two of three voters. The third has the shortest log, so Raft would have the
 // drained ones transfer leadership to each other.
-func TestLeaderChoosesItsSuccessor(t *testing.T) {
+func TestLeaderYieldsLast(t *testing.T) {
 	testenv.CheckOnly(t, "it takes half a second, and shorter tests cover the basics")
 	runVirtual(t, func(t *testing.T) {
 		c := formOnBadDisks(t, 3)
@@ -227,6 +227,36 @@ func TestLeaderChoosesItsSuccessor(t *testing.T) {
 				t.Fatalf("there were %d elections", elections)
 			}
 			return leading(stays) != nil
+		})
+	})
+}
+
+// TestDemotionNeedsReachableQuorum drains two of three voters. The leader cannot connect to the third, so it could
+// commit nothing after a demotion.
+func TestDemotionNeedsReachableQuorum(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second, and shorter tests cover the basics")
+	runVirtual(t, func(t *testing.T) {
+		leader, wall := newTestNode(t), &firewall{Network: testNet}
+		leader.network = wall
+		leader.mustStart()
+		drained, stays := newTestNode(t, leader.addr()).mustStart(), newTestNode(t, leader.addr()).mustStart()
+		nodes := []*testNode{leader, drained, stays}
+		ready(t, nodes...)
+		settled(t, nodes...)
+		wait(t, "three voters", func() bool { return drained.node.hasVote() && stays.node.hasVote() })
+		wall.blocked.Store(stays.node.cfg.Self.Bus, nil)
+		defer wall.blocked.Clear()
+		<-time.After(leader.node.cfg.NodeTimeout)
+		for _, x := range []*testNode{drained, leader} {
+			wait(t, "the drain to begin", func() bool {
+				_, err := drained.node.Drain(t.Context(), x.node.Self(), true)
+				return err == nil
+			})
+		}
+		<-time.After(2 * leader.node.cfg.NodeTimeout)
+		wait(t, "a commit", func() bool {
+			x := leading(nodes...)
+			return x != nil && x.node.cons.Load().Barrier(time.Second).Error() == nil
 		})
 	})
 }

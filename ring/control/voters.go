@@ -5,6 +5,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
@@ -17,7 +18,7 @@ func (l *leadership) changeVoter(c VoterChange) {
 	if c.Op == DemoteVoter { // no exit may be approved between this check and the commit
 		l.proposing.Lock()
 		defer l.proposing.Unlock()
-		if s := l.currentState(); !controller.MayDemote(&s, c.Node) {
+		if s := l.currentState(); !controller.MayDemote(&s, c.Node) || !l.reachesQuorumWithout(c.Node) {
 			return
 		}
 	}
@@ -42,4 +43,13 @@ func (l *leadership) changeVoter(c VoterChange) {
 	}
 	l.plane.log.Info("the voters changed", "op", string(c.Op), "node", c.Node)
 	signal(l.events)
+}
+
+// reachesQuorumWithout reports whether a quorum of the other voters answers heartbeats. The controller knows only of
+// their lease requests, which may arrive although this leader cannot connect to them.
+func (l *leadership) reachesQuorumWithout(id ring.NodeID) bool {
+	servers := l.servers()
+	delete(servers, id)
+	at := l.lastQuorumTime(servers)
+	return at >= 0 && Mono()-at < rpcTimeout(l.plane.cfg.NodeTimeout)
 }

@@ -138,7 +138,7 @@ type VoterChange struct {
 type Decision struct {
 	Changes  []ring.Change
 	Voter    *VoterChange
-	StepDown bool // transfer leadership to the Successor
+	StepDown bool // transfer leadership to another node
 	// TransferTo is a voter with better links than the leader, which should take over, or "".
 	TransferTo ring.NodeID
 	// Fenced lists the primaries with a failed journal that must get no lease, so that their slots can fail over.

@@ -329,20 +329,11 @@ func (s *State) voterToDemoteFirst(leaver ring.NodeID) (down *ring.Node) {
 }
 
 // stepsDown reports whether the leader should give up its vote and a healthy voter can take over.
-func (s *State) stepsDown() bool { return s.leaderYieldsVote() && Successor(s) != "" }
-
-// Successor returns the voter that takes over if the leader steps down, or "". Raft would choose the one with the
-// longest log, which may have to step down too. Of several, it is the one heard last, so a retry may get another.
-func Successor(s *State) (best ring.NodeID) {
-	for i := range s.Map.Nodes {
-		n := &s.Map.Nodes[i]
-		healthy := !s.cannotVote(n) && s.StateOf(n) != StateSuspect
-		mayTakeOver := n.ID != s.Self && s.Voters[n.ID] && healthy && !s.shouldYieldVote(n)
-		if mayTakeOver && (best == "" || s.silentFor(n.ID) < s.silentFor(best)) {
-			best = n.ID
-		}
+func (s *State) stepsDown() bool {
+	canTakeOver := func(n *ring.Node) bool {
+		return !s.shouldYieldVote(n) && !s.cannotVote(n) && s.StateOf(n) != StateSuspect
 	}
-	return best
+	return s.leaderYieldsVote() && s.anyOtherVoter(canTakeOver)
 }
 
 // leaderYieldsVote reports whether the leader should lose its vote, which only its successor revokes.
@@ -351,9 +342,14 @@ func (s *State) leaderYieldsVote() bool {
 	if self == nil {
 		return true // a removed node can be elected until it has lost its vote
 	}
-	goesFirst := func(n ring.Node) bool { return n.ID != s.Self && s.Voters[n.ID] && s.unfitVoter(&n) }
-	replaced := s.isLeaving(self) && s.votes()%2 == 0 && !slices.ContainsFunc(s.Map.Nodes, goesFirst)
-	return replaced || s.shouldYieldVote(self)
+	replaced := s.isLeaving(self) && s.votes()%2 == 0 && !s.anyOtherVoter(s.unfitVoter)
+	// The leader yields last. Raft chooses its successor, so two voters that yield could pass leadership back and forth.
+	return (replaced || s.shouldYieldVote(self)) && !s.anyOtherVoter(s.shouldYieldVote)
+}
+
+// anyOtherVoter reports whether a voter other than the leader matches.
+func (s *State) anyOtherVoter(matches func(*ring.Node) bool) bool {
+	return slices.ContainsFunc(s.Map.Nodes, func(n ring.Node) bool { return n.ID != s.Self && s.Voters[n.ID] && matches(&n) })
 }
 
 // onlyVoter returns the sole voter, or "" if there are several.

@@ -80,11 +80,10 @@ func (v *voterSim) settle() error {
 	}
 	for range 100 {
 		if !v.up[v.Self] || v.stepsDown() {
-			n := v.next(func(n *ring.Node) bool {
-				return v.up[n.ID] && v.Voters[n.ID] && n.ID != v.Self && !v.shouldYieldVote(n)
-			})
+			eligible := func(n *ring.Node) bool { return v.up[n.ID] && v.Voters[n.ID] && n.ID != v.Self }
+			n := v.next(func(n *ring.Node) bool { return eligible(n) && v.shouldYieldVote(n) }) // Raft may choose the worst
 			if n == nil {
-				n = v.next(func(n *ring.Node) bool { return v.up[n.ID] && v.Voters[n.ID] })
+				n = v.next(eligible)
 			}
 			v.Self = n.ID
 			v.logf("%s leads", name(v.Self))

@@ -230,7 +230,9 @@ func (s *sim) longestMissing() (longest time.Duration) {
 
 // mustMove reports whether the slots of a primary would be lost, or stay behind a cut, without a further copy.
 func (s *sim) mustMove(primary *simNode) bool {
-	persistent := s.journals && s.Level >= feature.PartialFailures
+	r := s.Nodes[primary.id].Report
+	journalFailed := r != nil && r.Journal.State == JournalFailed
+	persistent := s.journals && s.Level >= feature.PartialFailures && !journalFailed
 	return primary.leaving && !persistent || primary.cutAt > 0 && s.Now-primary.cutAt <= 2*s.NodeTimeout
 }
 

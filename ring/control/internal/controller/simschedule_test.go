@@ -56,6 +56,7 @@ var faultSchedules = []faultSchedule{
 // soakSchedules are variants of faultSchedules.
 var soakSchedules = []faultSchedule{
 	{"leaving primary supersedes no copy", "abcd full=50 repair=auto policy=allkeys-lru journals; fsync 250ms; run 9.75s; leave b; run 4s; distrust c ad; run 3.875s; delay c da 250ms; run 1.5s; leave a; run 750ms; shutdown c"},
+	{"leaving primary has a failed journal", "abcd full=50 journals; syncs 4s; run 3.25s; leave b; run 6.5s; shutdown b; run 125ms; start b; run 625ms; distrust c bd; run 35s; leave b; run 125ms; stop c; run 1s; leave a; run 500ms; hang a; run 375ms; hang c; run 4.875s; heal; run 375ms; mend; converges; intact"},
 	{"chain of partial rebalances", "abcd full=80 policy=allkeys-lru; refuse b d; run 3.875s; syncs 5s; delay d bc 150ms; crash c; run 375ms; start c; stable"},
 	{"partial rebalances copy little", "abcde full=80 repair=auto journals; idle; drop c ea; run 625ms; lead a; cut eabd c; crash a; run 1s; start a; stable; heal; converges"},
 	{"target of a rebalance fills up", "abcde full=80 replicas=0; delay d eab 110ms; run 8.5s; rebalance; run 875ms; cut eabc d; run 375ms; join 0 b; run 1.5s; leave b; retire b; run 750ms; drop 0c a; run 4.625s; mend; converges"},

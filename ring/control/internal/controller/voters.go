@@ -343,7 +343,7 @@ func (s *State) leaderYieldsVote() bool {
 		return true // a removed node can be elected until it has lost its vote
 	}
 	replaced := s.isLeaving(self) && s.votes()%2 == 0 && !s.anyOtherVoter(s.unfitVoter)
-	// The leader yields last. Raft chooses its successor, so two voters that yield could pass leadership back and forth.
+	// The leader yields last. Raft chooses its successor, so two such voters could pass leadership back and forth.
 	return (replaced || s.shouldYieldVote(self)) && !s.anyOtherVoter(s.shouldYieldVote)
 }
 

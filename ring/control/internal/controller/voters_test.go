@@ -81,7 +81,8 @@ func (v *voterSim) settle() error {
 	for range 100 {
 		if !v.up[v.Self] || v.stepsDown() {
 			eligible := func(n *ring.Node) bool { return v.up[n.ID] && v.Voters[n.ID] && n.ID != v.Self }
-			n := v.next(func(n *ring.Node) bool { return eligible(n) && v.shouldYieldVote(n) }) // Raft may choose the worst
+			// Raft may choose the worst successor.
+			n := v.next(func(n *ring.Node) bool { return eligible(n) && v.shouldYieldVote(n) })
 			if n == nil {
 				n = v.next(eligible)
 			}

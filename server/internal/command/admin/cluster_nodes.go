@@ -213,6 +213,8 @@ func clusterShards(c *command.Ctx) {
 			w.Int(int64(r[0]))
 			w.Int(int64(r[1]))
 		}
+		// Clients keep one health per node. If a primary were loading in another entry, go-redis would refuse its slots.
+		maps.DeleteFunc(s.replicas, func(rep int, inSync bool) bool { return !inSync && n.primary[rep] > 0 })
 		w.BulkString("nodes")
 		w.Array(1 + len(s.replicas))
 		t.writeShardNode(c, &t.Nodes[s.primary], "master", "online")

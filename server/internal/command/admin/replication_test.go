@@ -165,6 +165,20 @@ func TestLaggingReplicas(t *testing.T) {
 	}
 }
 
+// A node that syncs replicas of other slots serves its own. Clients apply its health in any entry to all entries.
+func TestPrimaryIsNeverLoading(t *testing.T) {
+	a := newAdmin(t)
+	a.node.topology.Slots = []SlotRange{
+		{Start: 0, End: 99, Primary: 0, Replicas: []int{1}},
+		{Start: 100, End: 199, Primary: 0, Lagging: []int{1}},
+		{Start: 200, End: 16383, Primary: 1, Replicas: []int{0}},
+	}
+	got := a.do("CLUSTER SHARDS")
+	if strings.Contains(got, "loading") || strings.Count(got, idA) != 2 || strings.Count(got, idB) != 1 {
+		t.Errorf("CLUSTER SHARDS: %q", got)
+	}
+}
+
 func TestClusterHandover(t *testing.T) {
 	a := newAdmin(t)
 	a.expect("CLUSTER HANDOVER "+idA, "*2|:7|:2|")

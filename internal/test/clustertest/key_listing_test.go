@@ -90,6 +90,7 @@ func checkKeyListing(t *testing.T, c *Cluster) {
 				return err
 			}))
 		})
+		finds(fmt.Sprintf("go-redis's cluster-wide SCAN by node %d", i), func() (keyListing, error) { return scanCluster(ctx, n) })
 	}
 
 	finds("INFO keyspace of the nodes", func() (all keyListing, err error) {
@@ -146,6 +147,30 @@ func keysAt(ctx context.Context, cl *redis.Client) (keyListing, error) {
 	it := cl.Scan(ctx, 0, "*", 50).Iterator()
 	walked := slices.Collect(it.Vals(ctx))
 	return keyListing{size, [][]string{listed, walked}}, errors.Join(err, lerr, it.Err())
+}
+
+// scanCluster runs DBSIZE and SCAN with a new cluster client. It scans often, because each scan begins at a random
+// node.
+func scanCluster(ctx context.Context, seed *Node) (all keyListing, err error) {
+	cc := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{seed.Addr()}, ReadTimeout: replyTimeout})
+	defer cc.Close()
+	all.keys, err = cc.DBSize(ctx).Result()
+	for i := 0; i < 30 && err == nil; i++ {
+		it := cc.Scan(ctx, 0, "*", listedKeys).Iterator()
+		all.lists = append(all.lists, slices.Collect(it.Vals(ctx)))
+		err = it.Err()
+	}
+	return all, err
+}
+
+// A node that has failed over stays a member, but cluster clients must not ask it for keys.
+func TestKeyListingAfterFailover(t *testing.T) {
+	parallel(t)
+	c := Start(t, faultOptions(Options{}))
+	want := writeListedKeys(t, c)
+	c.WaitHealthy()
+	c.Nodes[2].Kill()
+	findsOnce(t, "go-redis in cluster mode", want, func() (keyListing, error) { return scanCluster(t.Context(), c.Nodes[0]) })
 }
 
 // TestClientLibraries is checkKeyListing for libraries in other languages, which also read every key.

@@ -158,8 +158,8 @@ func clusterRows() []*command.Row {
 			Name: "shards", Arity: 2, Flags: command.Loading | command.Stale | command.Slow | command.ClusterWide, Since: "7.0.0",
 			Complexity: "O(N) for N nodes", Tips: []string{"nondeterministic_output"},
 			Summary: "Lists each primary with its slots and replicas.",
-			Note: "An entry lists a node as an `online` replica if it is in sync for all the primary's slots that it holds. " +
-				"Until then the node is `loading`, or is omitted if it is a primary itself.",
+			Note: "Only nodes without primary slots are listed as replicas. A replica is `online` if it is in sync for all the " +
+				"entry's slots that it holds, and `loading` until then.",
 			Fn: clusterShards,
 		},
 		slotStatsRow(),

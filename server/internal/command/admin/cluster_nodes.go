@@ -153,7 +153,7 @@ func mastersOf(t *Topology) []int {
 	return masters
 }
 
-// shard is an entry of CLUSTER SHARDS: a primary, its slots, and all nodes that replicate any of them. There is only
+// shard is an entry of CLUSTER SHARDS: a primary, its slots, and the nodes that replicate any of them. There is only
 // one entry per primary, because clients key shards by primary and a second entry would replace the first.
 type shard struct {
 	primary  int
@@ -193,16 +193,32 @@ func shardsOf(t *Topology) []*shard {
 	return shards
 }
 
-// clusterShards implements CLUSTER SHARDS. As in Redis, a node without any slot gets an entry of its own.
-func clusterShards(c *command.Ctx) {
-	t := nodeOf(c).Topology()
-	shards := shardsOf(t)
-	n := countTopology(t)
+// advertisedShards gives each node one role, as in Redis, because clients rely on that. If a primary is also a replica,
+// go-redis refuses its slots while that replica is loading, and scans it in place of the other primary.
+//
+// A node without any slot gets an entry of its own. If it is down, it is a replica in the first entry instead: go-redis
+// fails commands for all primaries while one of them has failed.
+func advertisedShards(t *Topology) []*shard {
+	shards, n := shardsOf(t), countTopology(t)
+	for _, s := range shards {
+		maps.DeleteFunc(s.replicas, func(node int, _ bool) bool { return n.primary[node] > 0 })
+	}
 	for i := range t.Nodes {
-		if n.primary[i] == 0 && n.replica[i] == 0 {
+		switch {
+		case n.primary[i] > 0 || n.replica[i] > 0:
+		case t.Nodes[i].State == NodeDown && n.assigned > 0:
+			shards[0].replicas[i] = false
+		default:
 			shards = append(shards, &shard{primary: i})
 		}
 	}
+	return shards
+}
+
+// clusterShards implements CLUSTER SHARDS.
+func clusterShards(c *command.Ctx) {
+	t := nodeOf(c).Topology()
+	shards := advertisedShards(t)
 	w := &c.Out
 	w.Array(len(shards))
 	for _, s := range shards {
@@ -213,8 +229,6 @@ func clusterShards(c *command.Ctx) {
 			w.Int(int64(r[0]))
 			w.Int(int64(r[1]))
 		}
-		// Clients keep one health per node. If a primary were loading in another entry, go-redis would refuse its slots.
-		maps.DeleteFunc(s.replicas, func(rep int, inSync bool) bool { return !inSync && n.primary[rep] > 0 })
 		w.BulkString("nodes")
 		w.Array(1 + len(s.replicas))
 		t.writeShardNode(c, &t.Nodes[s.primary], "master", "online")

@@ -157,7 +157,7 @@ func TestLaggingReplicas(t *testing.T) {
 		t.Errorf("CLUSTER SLOTS: %q", got)
 	}
 	got := a.do("CLUSTER SHARDS")
-	if strings.Count(got, "$7\r\nreplica\r\n") != 2 || strings.Count(got, "$7\r\nloading\r\n") != 1 {
+	if strings.Count(got, "$7\r\nreplica\r\n") != 3 || strings.Count(got, "$7\r\nloading\r\n") != 1 { // one is down
 		t.Errorf("CLUSTER SHARDS: %q", got)
 	}
 	if got := a.do("CLUSTER NODES"); !strings.Contains(got, idC+" 10.0.0.3:7002@17002 slave "+idA) {
@@ -174,7 +174,7 @@ func TestPrimaryIsNeverLoading(t *testing.T) {
 		{Start: 200, End: 16383, Primary: 1, Replicas: []int{0}},
 	}
 	got := a.do("CLUSTER SHARDS")
-	if strings.Contains(got, "loading") || strings.Count(got, idA) != 2 || strings.Count(got, idB) != 1 {
+	if strings.Contains(got, "loading") || strings.Count(got, idA) != 1 || strings.Count(got, idB) != 1 {
 		t.Errorf("CLUSTER SHARDS: %q", got)
 	}
 }

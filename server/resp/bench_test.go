@@ -1,6 +1,7 @@
 package resp
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -84,17 +85,31 @@ func BenchmarkReader(b *testing.B) {
 		}
 	})
 	b.Run("MSET 1000", func(b *testing.B) {
-		args := []string{"MSET"}
-		for i := range 1000 {
-			args = append(args, "key:"+strconv.Itoa(i), "value")
-		}
-		p := []byte(encode(args))
+		p := mset(1000)
 		var r Reader
 		b.ReportAllocs()
 		for range b.N {
 			run(b, &r, p)
 		}
 	})
+	b.Run("MSET 1000 in 16KB pieces", func(b *testing.B) {
+		p := mset(1000)
+		var r Reader
+		b.ReportAllocs()
+		for range b.N {
+			for piece := range slices.Chunk(p, 16<<10) {
+				run(b, &r, piece)
+			}
+		}
+	})
+}
+
+func mset(keys int) []byte {
+	args := []string{"MSET"}
+	for i := range keys {
+		args = append(args, "key:"+strconv.Itoa(i), "value")
+	}
+	return []byte(encode(args))
 }
 
 func BenchmarkWriter(b *testing.B) {

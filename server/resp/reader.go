@@ -215,8 +215,8 @@ func (r *Reader) fail(err *ProtocolError) parseStatus {
 	return failed
 }
 
-// pull makes more of r.rest available when r.in is exhausted, and reports whether there was any. It copies only the
-// rest of the current argument or line. Between requests, it switches to r.rest without copying.
+// pull makes more of r.rest available when r.in is exhausted, and reports whether there was any. It copies only what
+// must belong to the current request. Between requests, it switches to r.rest without copying.
 func (r *Reader) pull() bool {
 	if len(r.rest) == 0 {
 		return false
@@ -235,10 +235,8 @@ func (r *Reader) pull() bool {
 			missing = i + 1
 		}
 	}
-	if r.skims { // the remaining arguments are at least this long
-		missing = max(missing, min(r.left-1, len(rest))*len("$0\r\n\r\n"))
-	}
-	missing = min(missing, len(rest))
+	later := min(r.left-1, len(rest)) * len("$0\r\n\r\n") // the later arguments are at least this long
+	missing = min(max(missing, later), len(rest))
 	r.appendOwned(rest[:missing])
 	r.rest = rest[missing:]
 	return true

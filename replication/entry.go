@@ -126,7 +126,6 @@ func (r *Receiver) handleTxn(body []byte) error {
 	case len(rest) > 0 || len(t.Reply) > MaxReply:
 		return fmt.Errorf("%w: transaction descriptor with %d bytes of reply, and %d more", ErrFrame, len(t.Reply), len(rest))
 	}
-	t.Reply = bytes.Clone(t.Reply) // do not retain the caller's buffer
 	r.in.mu.txn = t
 	r.in.mu.wide.intern(t)
 	return nil

@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -207,19 +208,21 @@ func (d *decoder) txn() *Txn {
 			d.fail("slot %d is out of order", p)
 		}
 	}
-	t.Request, t.Reply = d.request(), d.bytes()
+	// Slots and connections keep a descriptor, and a reply in the input would keep a buffer of any size with it.
+	t.Request, t.Reply = d.request(), bytes.Clone(d.bytes())
 	t.indexReplies()
 	return t
 }
 
-// ParseTxn decodes the descriptor at the start of p. Its Reply aliases p.
+// ParseTxn decodes the descriptor at the start of p. It does not alias p.
 func ParseTxn(p []byte) (t *Txn, rest []byte, err error) {
 	w := decoder{p: p}
 	t = w.txn()
 	return t, w.p, w.err
 }
 
-// ParseMessage decodes a message, whose byte slices alias p. lastTxn is the last descriptor read on the connection.
+// ParseMessage decodes a message. Its byte slices alias p, but its descriptor does not. lastTxn is the last descriptor
+// read on the connection.
 func ParseMessage(p []byte, lastTxn *Txn) (Message, error) {
 	w := decoder{p: p}
 	m := Message{Kind: MessageKind(w.byte())}

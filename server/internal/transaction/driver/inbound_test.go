@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"runtime"
 	"testing"
+	"weak"
 
 	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/server/internal/command"
@@ -19,10 +21,14 @@ func framed(list ...txn.Message) (b []byte) {
 	return b
 }
 
+func newInbound(d *Driver) *inbound {
+	opt := LoopOptions{WriteGuard: func() command.WriteGuard { return nil }}
+	return &inbound{loop: &Loop{driver: d, opt: opt, willPoll: true}, from: "other"}
+}
+
 // readAll delivers bytes in reads of the given sizes plus one.
 func readAll(d *Driver, all, sizes []byte) (_ []txn.Message, err error) {
-	opt := LoopOptions{WriteGuard: func() command.WriteGuard { return nil }}
-	in := &inbound{loop: &Loop{driver: d, opt: opt, willPoll: true}, from: "other"}
+	in := newInbound(d)
 	for len(all) > 0 && err == nil {
 		n := len(all)
 		if len(sizes) > 0 {
@@ -64,6 +70,28 @@ func TestSplitMessages(t *testing.T) {
 	}
 	if _, err := readAll(&Driver{}, []byte{0xff, 0xff, 0xff, 0xff}, nil); !errors.Is(err, errMessage) {
 		t.Errorf("a message of 4 GB: %v", err)
+	}
+}
+
+// A connection keeps its last descriptor. That must not keep the buffer of a long step, which no ledger counts by then.
+func TestLongMessageIsNotKept(t *testing.T) {
+	descriptor := &txn.Txn{Locks: []txn.SlotLock{{Slot: 1}, {Slot: 2}}, Reply: []byte("+OK\r\n")}
+	all := framed(
+		txn.Message{Kind: txn.MsgRun, Slots: []uint16{2}, Command: make([]byte, 1<<20)},
+		txn.Message{Kind: txn.MsgPrepare, Slot: 2, Txn: descriptor},
+	)
+	d := new(Driver)
+	in := newInbound(d)
+	if err := in.read(all); err != nil {
+		t.Fatal(err)
+	}
+	buffer := weak.Make(&d.queue.mu.messages[0].Command[0])
+	d.queue.mu.round = d.queue.mu.emptied()
+	if runtime.GC(); buffer.Value() != nil {
+		t.Error("the buffer is still in memory")
+	}
+	if !bytes.Equal(in.lastTxn.Reply, descriptor.Reply) {
+		t.Errorf("the descriptor has the reply %q", in.lastTxn.Reply)
 	}
 }
 

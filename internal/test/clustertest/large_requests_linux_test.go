@@ -112,32 +112,43 @@ func TestConcurrentLargeRequests(t *testing.T) {
 	}
 }
 
-// TestLargeValuesMeetAtReplica has two primaries each receive a value at the same time. Their replica cannot refuse
+// TestLargeValuesMeetAtReplica has two primaries each receive a write at the same time. Their replica cannot refuse
 // either, and must evict more than half of its keys to hold both.
 func TestLargeValuesMeetAtReplica(t *testing.T) {
 	testenv.SoakOnly(t, "it sends hundreds of megabytes")
-	c := startContainers(t, 3, advisedSize(512))
-	c.WaitBalanced()
-	c.fill(t)
-	value, primaries, replica := strings.Repeat("x", 160<<20), c.Nodes[:2], c.Nodes[2]
-	var sent, answered sync.WaitGroup
-	sent.Add(len(primaries))
-	for _, primary := range primaries {
-		key := "large"
-		for !slices.Equal(c.holders(key), []*Node{primary, replica}) {
-			key += "r"
-		}
-		answered.Go(func() {
-			if err := setWithPause(primary, key, value, func() { sent.Done(); sent.Wait() }); err != nil {
-				t.Errorf("SET through %s: %v", primary.Addr(), err)
+	for command, write := range map[string]struct {
+		values []string
+		reply  string
+	}{
+		"SET":   {[]string{strings.Repeat("x", 160<<20)}, "+OK"},
+		"RPUSH": {slices.Repeat([]string{strings.Repeat("x", 20<<10)}, 3400), ":3400"},
+	} {
+		t.Run(command, func(t *testing.T) {
+			c := startContainers(t, 3, advisedSize(512))
+			c.WaitBalanced()
+			c.fill(t)
+			primaries, replica := c.Nodes[:2], c.Nodes[2]
+			var sent, answered sync.WaitGroup
+			sent.Add(len(primaries))
+			for _, primary := range primaries {
+				key := "large"
+				for !slices.Equal(c.holders(key), []*Node{primary, replica}) {
+					key += "r"
+				}
+				answered.Go(func() {
+					args := append([]string{command, key}, write.values...)
+					if err := writeWithPause(primary, args, write.reply, func() { sent.Done(); sent.Wait() }); err != nil {
+						t.Errorf("%s through %s: %v", command, primary.Addr(), err)
+					}
+				})
 			}
+			answered.Wait()
 		})
 	}
-	answered.Wait()
 }
 
-// setWithPause sends a SET, and calls pause once, before the request's last bytes.
-func setWithPause(n *Node, key, value string, pause func()) error {
+// writeWithPause sends a write, and calls pause once, before the request's last bytes.
+func writeWithPause(n *Node, args []string, want string, pause func()) error {
 	pause = sync.OnceFunc(pause)
 	defer pause()
 	conn, err := dialLoadConn(n.Addr(), replyTimeout)
@@ -146,11 +157,14 @@ func setWithPause(n *Node, key, value string, pause func()) error {
 	}
 	defer conn.close()
 	conn.nc.SetDeadline(time.Now().Add(time.Minute))
-	fmt.Fprintf(conn.nc, "*3\r\n$3\r\nSET\r\n$%d\r\n%s\r\n$%d\r\n", len(key), key, len(value))
-	io.WriteString(conn.nc, value) // the read below sees a failure
+	fmt.Fprintf(conn.nc, "*%d", len(args)) // the read below sees a failure
+	for _, arg := range args {
+		fmt.Fprintf(conn.nc, "\r\n$%d\r\n", len(arg))
+		io.WriteString(conn.nc, arg)
+	}
 	pause()
 	io.WriteString(conn.nc, "\r\n")
-	if reply, err := conn.r.ReadString('\n'); reply != "+OK\r\n" {
+	if reply, err := conn.r.ReadString('\n'); reply != want+"\r\n" {
 		return fmt.Errorf("the reply is %q: %v", reply, err)
 	}
 	return nil

@@ -95,8 +95,7 @@ func (h *Holder) Acquire(n int, need Need) bool {
 		h.overdraws = l.keepsOverdraft(h)
 		h.granted = false
 		h.usage.Promised += int(h.bytes) // which grant has published
-		lp.bytes[Promised] += h.bytes
-		lp.published[Promised] += h.bytes
+		lp.promise(h.bytes)
 	} else if fresh {
 		l.waits.Add(1)
 	}
@@ -120,8 +119,7 @@ func (h *Holder) acquireFree(n int, need Need) bool {
 		return false
 	}
 	h.usage.Promised += n
-	lp.bytes[Promised] += int64(n)
-	lp.published[Promised] += int64(n)
+	lp.promise(int64(n))
 	lp.refresh()
 	return true
 }

@@ -7,10 +7,10 @@ import "time"
 // The Go runtime collects when its heap grows. Keys are stored outside that heap, so the buffers of a large request
 // could still be resident when keys or the next request need their memory. Three rules prevent that:
 //
-//   - For requests, the ledger treats the fall from its peak as garbage, and has it collected once it takes half of
-//     the free memory. Ordinary traffic never does.
+//   - For requests and a replica's long frames, the ledger treats the fall from their peak as garbage, and has it
+//     collected once it takes half of the free memory. Ordinary traffic never does.
 //   - For keys, their growth starts a collection, as that of the heap would, while the heap exceeds its share. This
-//     also finds the garbage that nobody was charged for, such as a replica's.
+//     also finds the garbage that nobody was charged for.
 //   - A runtime that lacks CPU time stops enforcing its limit. If garbage then takes the heap beyond what the container
 //     has, nobody exceeds the soft mark until it is collected.
 //
@@ -43,13 +43,16 @@ type garbage struct {
 	leastKeys, keysAtRead int64  // the lowest Sample.OffHeap since that has changed, and since it was read
 }
 
-func (l *Ledger) garbageBytes() int64 { return max(0, l.mu.peak-l.used()) + l.mu.uncollected }
+// buffered returns the bytes that will become garbage.
+func (l *Ledger) buffered() int64 { return l.used() + l.marks.Load().incomplete }
+
+func (l *Ledger) garbageBytes() int64 { return max(0, l.mu.peak-l.buffered()) + l.mu.uncollected }
 
 func (l *Ledger) noteGarbage(m *marks, now time.Duration) {
 	used := l.used()
-	l.mu.peak = max(l.mu.peak, used)
+	l.mu.peak = max(l.mu.peak, used+m.incomplete)
 	l.peak.Store(max(l.peak.Load(), used))
-	free := m.Spare - used
+	free := m.Spare - used - 2*m.incomplete // which is copied into keys
 	if now-l.mu.collectedAt >= collectInterval {
 		free /= 2
 	}
@@ -121,7 +124,7 @@ func (l *Ledger) collect() {
 	if l.mu.collecting {
 		return
 	}
-	l.mu.collecting, l.mu.uncollected, l.mu.peak = true, l.garbageBytes(), l.used()
+	l.mu.collecting, l.mu.uncollected, l.mu.peak = true, l.garbageBytes(), l.buffered()
 	l.opt.Collect(func() {
 		l.mu.Lock()
 		l.mu.collecting, l.mu.overflows, l.mu.uncollected, l.mu.collectedAt = false, false, 0, l.opt.Now()

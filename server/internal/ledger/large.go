@@ -55,9 +55,16 @@ func (l *Ledger) largeBytes() int64 { return max(l.overdrawn.Load(), l.bytes[Wor
 // lifted returns a mark, raised for those.
 func (l *Ledger) lifted(m *marks, mark int64) int64 { return m.raised(l.largeBytes(), mark) }
 
+// lack returns how many bytes of keys to evict, so that the ledger has the memory for n bytes.
+func (m *marks) lack(n int64) int64 {
+	// Only a prepare record needs the third copy of an incomplete write. That is no reason to evict more than half.
+	certain := n - m.incomplete
+	return max(min(n-m.largest(), m.reachable-m.Spare), min(certain-m.largest(), m.utmost-m.Spare))
+}
+
 // displaceKeys has keys evicted if the ledger lacks the memory for n bytes, and reports whether it does.
 func (l *Ledger) displaceKeys(m *marks, n int64) bool {
-	lack := min(n-m.largest(), m.reachable-m.Spare)
+	lack := m.lack(n)
 	if lack > 0 {
 		l.opt.Evict(lack)
 	}
@@ -78,6 +85,20 @@ func (l *Ledger) keepMemoryFree(m *marks) {
 // then be read slowly.
 func (l *Ledger) Lags() bool { return l.lags.Load() }
 
+// WriteMustWait reports whether a write of n bytes must wait for eviction before it runs. The memory that it was
+// promised may have gone to the writes of other nodes since, and copying is faster than eviction.
+func (lp *Loop) WriteMustWait(n int) bool { return !lp.IsSmall(n) && lp.ledger.evictsFor(int64(n)) }
+
+func (l *Ledger) evictsFor(write int64) bool {
+	m, promised := l.marks.Load(), l.bytes[Promised].Load()
+	// Size classes add up to a quarter to each of its two copies. Admission leaves that out, and so refuses less.
+	rounding := min(2*write, promised) / 4
+	need := l.used() + promised + rounding + m.arriving
+	// If it can, eviction frees more than need, so that the wait ends also while other clients refill the cache.
+	lack := m.lack(need)
+	return m.evicts && m.holdsWrites && need > m.Spare && lack > 0 && l.opt.Evict(lack)
+}
+
 // fitsLarge reports whether a request of n bytes may take the ledger to after bytes. If not, it starts to free what is
 // in the way. It needs l.mu.
 func (l *Ledger) fitsLarge(m *marks, n, after int64) bool {
@@ -88,7 +109,7 @@ func (l *Ledger) fitsLarge(m *marks, n, after int64) bool {
 	return l.garbageLeaves(m.Spare - after)
 }
 
-// Verdict is the answer of [Loop.Check].
+// Verdict is the answer of [Loop.Check] and [Loop.Claim].
 type Verdict uint8
 
 // The verdicts.
@@ -106,11 +127,47 @@ func (lp *Loop) Check(n int) Verdict {
 	if lp.IsSmall(n) {
 		return Fits
 	}
+	lp.Publish()
+	lp.ledger.mu.Lock()
+	defer lp.ledger.mu.Unlock()
+	return lp.ledger.check(lp.ledger.marks.Load(), n)
+}
+
+// Claim is like Check, and adds a large request that fits to promised, a charge to [Promised]. That is one step,
+// because all event loops are woken for the same memory. A request that is overdue may exceed the hard mark.
+func (lp *Loop) Claim(promised *Charge, n int, overdue bool) Verdict {
+	if lp.IsSmall(n) {
+		return Fits
+	}
 	l := lp.ledger
-	m := l.marks.Load()
 	lp.Publish()
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	m := l.marks.Load()
+	verdict := l.check(m, n)
+	if verdict == FitsLater && overdue && l.mayExceed(m, int64(n)) {
+		verdict = Fits
+	}
+	if verdict == Fits {
+		promised.bytes += n
+		lp.promise(int64(n))
+		l.bytes[Promised].Add(int64(n))
+	}
+	return verdict
+}
+
+// mayExceed reports whether n bytes that cannot wait any longer may exceed the hard mark. Unless they are large, they
+// may also take memory that is only promised to others.
+func (l *Ledger) mayExceed(m *marks, n int64) bool {
+	taken := l.used()
+	if n > m.Soft {
+		taken = l.committed()
+	}
+	return !m.Overfull && taken+n <= m.raised(n, m.Limit)
+}
+
+// check needs l.mu.
+func (l *Ledger) check(m *marks, n int) Verdict {
 	// The request must not wait for this node's own, which may be waiting for the sender's memory in turn.
 	waiting := l.bytes[Forwarded].Load()
 	if len(l.mu.queue) > 0 {

@@ -1,6 +1,9 @@
 package ledger
 
-import "testing"
+import (
+	"testing"
+	"time"
+)
 
 func newEvictingFixture(t *testing.T) *fixture {
 	t.Helper()
@@ -136,6 +139,39 @@ func TestForwardedRequestsCross(t *testing.T) {
 	}
 }
 
+// TestLoopsDoNotClaimTheSameMemory has neither loop charge its request before the other asks.
+func TestLoopsDoNotClaimTheSameMemory(t *testing.T) {
+	for _, overdue := range []bool{false, true} {
+		f := newFixture(t)
+		var first, second Charge
+		if a, b := f.loops[0].Claim(&first, 50*mb, overdue), f.loops[1].Claim(&second, 50*mb, overdue); a != Fits || b != FitsLater {
+			t.Errorf("the verdicts are %v and %v", a, b)
+		}
+		f.loops[0].Set(&first, Promised, 0)
+		if f.pass(0); f.committed() != 0 {
+			t.Errorf("%+v", f.Stats())
+		}
+	}
+}
+
+func TestIncompleteWritesCountTowardWhatStays(t *testing.T) {
+	f := newEvictingFixture(t)
+	f.state.Arriving, f.state.Incomplete = 390*mb, 130*mb
+	for f.pass(0); f.Lags(); {
+		f.evictKeys()
+	}
+	if stays := f.state.Keys + f.state.Incomplete; stays < f.state.MaxMemory/2 || f.state.Keys >= f.state.MaxMemory/2 {
+		t.Errorf("the keys have %d bytes", f.state.Keys)
+	}
+	if spare := f.Stats().Spare; spare < 2*f.state.Incomplete || spare > 2*f.state.Incomplete+16*mb {
+		t.Errorf("%d bytes are spare for two copies of %d", spare, f.state.Incomplete)
+	}
+	f.state.MaxMemory, f.state.Keys = 0, 400*mb
+	if f.pass(0); f.Lags() {
+		t.Error("the writes wait for eviction without a limit")
+	}
+}
+
 func TestArrivingWritesWaitForEviction(t *testing.T) {
 	f := newEvictingFixture(t)
 	f.state.Arriving = 60 * mb
@@ -153,6 +189,57 @@ func TestArrivingWritesWaitForEviction(t *testing.T) {
 	f.pass(0)
 	if f.evictKeys(); f.Lags() || f.state.Keys < f.state.MaxMemory/2 {
 		t.Errorf("the keys have %d bytes, and the writes wait: %t", f.state.Keys, f.Lags())
+	}
+}
+
+// arrived has a write of n bytes arrive, which is promised two copies.
+func (f *fixture) arrived(n int) *Loop {
+	f.t.Helper()
+	c := f.admitted(3 * n)
+	c.Set(Usage{Requests: n, Promised: 2 * n, Size: n})
+	f.pass(0)
+	return c.loop
+}
+
+func TestWriteThatFitsRunsAtOnce(t *testing.T) {
+	f := newEvictingFixture(t)
+	if f.arrived(20*mb).WriteMustWait(20*mb) || f.evicts != 0 {
+		t.Errorf("%d bytes of keys are evicted: %+v", f.evicts, f.Stats())
+	}
+}
+
+func TestWriteWaitsForEviction(t *testing.T) {
+	for name, test := range map[string]struct{ bytes, arriving int }{
+		"a write of another node has taken its memory": {20 * mb, 60 * mb},
+		"its copies are rounded up":                    {23 * mb, 0},
+	} {
+		f := newEvictingFixture(t)
+		lp := f.arrived(test.bytes)
+		f.state.Arriving = int64(test.arriving)
+		if f.pass(0); !lp.WriteMustWait(test.bytes) || lp.WriteMustWait(mb) {
+			t.Fatalf("%s: %+v", name, f.Stats())
+		}
+		f.evicts -= mb // other clients write meanwhile
+		if f.evictKeys(); lp.WriteMustWait(test.bytes) {
+			t.Errorf("%s: the write still waits: %+v", name, f.Stats())
+		}
+	}
+}
+
+func TestWriteNeverWaitsInVain(t *testing.T) {
+	for name, edit := range map[string]func(*Sample){
+		"noeviction":             func(s *Sample) { s.Evicts = false },
+		"no maxmemory":           func(s *Sample) { s.MaxMemory = 0 },
+		"half of the keys left":  func(s *Sample) { s.Keys = s.MaxMemory / 2 },
+		"it would just time out": func(s *Sample) { s.Hold = time.Millisecond },
+	} {
+		f := newEvictingFixture(t)
+		lp := f.arrived(20 * mb)
+		f.state.Arriving = 300 * mb
+		edit(&f.state)
+		if f.pass(0); lp.WriteMustWait(20 * mb) {
+			t.Errorf("%s: the write waits: %+v", name, f.Stats())
+		}
 	}
 }
 
@@ -204,6 +291,19 @@ func TestGarbageInTheWayIsCollectedAtOnce(t *testing.T) {
 		f.state.Keys -= 35 * mb
 		f.endCollection()
 		f.pass(0)
+	}
+}
+
+// TestAppliedFrameIsCollectedForNext has a replica apply one of two long frames.
+func TestAppliedFrameIsCollectedForNext(t *testing.T) {
+	f := newFixture(t)
+	f.state.Keys, f.state.Incomplete = 250*mb, 100*mb
+	if f.pass(0); f.finish != nil {
+		t.Fatal("frames that are still arriving count as garbage")
+	}
+	f.state.Keys, f.state.Incomplete = 300*mb, 50*mb
+	if f.pass(0); f.finish == nil {
+		t.Errorf("%+v", f.Stats())
 	}
 }
 

@@ -71,6 +71,8 @@ type Sample struct {
 	// Arriving is what the writes that other nodes have admitted will soon take, and Staged the part of Keys that their
 	// values have taken so far. Neither can be refused, and neither stops a client.
 	Arriving, Staged int64
+	// Incomplete is what has arrived of the writes that are not staged. Arriving includes it three times.
+	Incomplete int64
 
 	Replication, Messages, Work, Pinned int64
 }
@@ -82,7 +84,10 @@ type Options struct {
 	Heap    func() Heap          // called only when the keys have grown, or the ledger is tight
 	Wake    func()               // makes all event loops retry what the hard mark has paused; never blocks
 	Collect func(done func())    // returns garbage to the operating system in the background, and then calls done
-	Evict   func(bytes int64)    // starts to evict keys until they take that much less; never blocks
+
+	// Evict starts to evict keys until they take that much less, and never blocks. It reports whether that has begun
+	// or has freed memory well within minHold, so that a write can wait for it without timing out.
+	Evict func(bytes int64) (progresses bool)
 }
 
 // Ledger is the memory ledger of one node. It is safe for concurrent use.
@@ -114,14 +119,17 @@ type Ledger struct {
 type marks struct {
 	sizing.Marks
 	arriving    int64
+	incomplete  int64
 	offHeap     int64
 	evicts      bool
 	staging     bool  // values from other nodes are arriving in the keyspace
 	heapLimit   int64 // the heap's share when the cache is full
 	heapCeiling int64 // what the container has for the heap now, less the overshoot
 	reachable   int64 // what Spare can become through eviction and compaction
+	utmost      int64 // the same, if Sample.Incomplete counts toward the keys that stay; no request is promised that
 	maxClients  int64
 	hold        time.Duration
+	holdsWrites bool // --hold is at least minHold
 }
 
 // minHold is the least patience with a client or a queue, also with --hold 0.
@@ -132,7 +140,7 @@ func New(opt Options) *Ledger {
 	l := &Ledger{opt: opt}
 	l.mu.holders, l.mu.shared = map[*Holder]struct{}{}, map[*byte]int{}
 	none := sizing.MarksFor(0, 0, 0)
-	l.marks.Store(&marks{Marks: none, reachable: none.Spare, hold: minHold})
+	l.marks.Store(&marks{Marks: none, reachable: none.Spare, utmost: none.Spare, hold: minHold})
 	return l
 }
 
@@ -141,11 +149,15 @@ func (l *Ledger) sample() {
 	staged := l.staged.Load() // first, so that the keys include at least these bytes
 	s := l.opt.Sample()
 	keys := s.Keys - staged
-	m := marks{arriving: s.Arriving, offHeap: s.OffHeap, maxClients: s.MaxClients, hold: max(minHold, s.Hold)}
+	m := marks{arriving: s.Arriving, incomplete: s.Incomplete, offHeap: s.OffHeap, maxClients: s.MaxClients, hold: max(minHold, s.Hold)}
 	m.Marks, m.reachable = s.marksFor(keys), s.marksFor(min(keys, s.leastKeys())).Spare
+	if m.utmost = m.reachable; s.Evicts && s.MaxMemory > 0 {
+		m.utmost = s.marksFor(min(keys, max(0, s.leastKeys()-s.Incomplete))).Spare
+	}
 	if s.HeapWaste > 0 { // only eviction ends that, so nothing may wait for it
 		m.Overfull = sizing.MarksFor(s.Memory, s.MaxMemory, keys).Overfull
 	}
+	m.holdsWrites = s.Hold >= minHold
 	m.evicts, m.staging = s.Evicts, s.Staged > staged
 	m.heapCeiling = sizing.HeapCeiling(s.Memory, s.OffHeap) - overshoot
 	m.heapLimit = sizing.HeapLimit(s.Memory, max(s.OffHeap, sizing.FullFootprint(s.Memory, s.MaxMemory)))

@@ -19,7 +19,7 @@ type fixture struct {
 	next   int
 	wakes  int
 	heap   Heap
-	evicts int64  // the bytes of keys that the ledger has last asked to evict
+	evicts int64  // the most bytes of keys that the ledger has asked to evict
 	finish func() // ends the running collection; nil if there is none
 }
 
@@ -28,7 +28,7 @@ func newFixture(t *testing.T) *fixture {
 	f.Ledger = New(Options{
 		Now: func() time.Duration { return f.now }, Sample: func() Sample { return f.state },
 		Wake: func() { f.wakes++ }, Collect: func(done func()) { f.finish = done },
-		Heap: func() Heap { return f.heap }, Evict: func(n int64) { f.evicts = n },
+		Heap: func() Heap { return f.heap }, Evict: func(n int64) bool { f.evicts = max(f.evicts, n); return true },
 	})
 	for i := range f.loops {
 		f.AddLoop(&f.loops[i])

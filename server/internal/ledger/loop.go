@@ -76,6 +76,12 @@ func (lp *Loop) add(a Account, n int) {
 	lp.drift += abs(int64(n))
 }
 
+// promise records n bytes that the caller adds to the ledger's Promised itself.
+func (lp *Loop) promise(n int64) {
+	lp.bytes[Promised] += n
+	lp.published[Promised] += n
+}
+
 func (lp *Loop) publishIfDue() {
 	if lp.drift >= publishBytes {
 		lp.Publish()
@@ -158,14 +164,3 @@ func (lp *Loop) Exhausted(n int) bool {
 
 // Soft returns the soft mark.
 func (lp *Loop) Soft() int { return int(min(lp.ledger.marks.Load().Soft, math.MaxInt)) }
-
-// MayExceed reports whether n bytes that cannot wait any longer may exceed the hard mark. Unless they are large, they
-// may also take memory that is only promised to others.
-func (lp *Loop) MayExceed(n int) bool {
-	l := lp.ledger
-	m, taken := l.marks.Load(), l.used()
-	if int64(n) > m.Soft {
-		taken = l.committed()
-	}
-	return !m.Overfull && taken+int64(n) <= m.raised(int64(n), m.Limit)
-}

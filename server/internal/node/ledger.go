@@ -37,6 +37,7 @@ func (s *Server) sampleMemory() ledger.Sample {
 		Replication: s.replicator.BufferedBytes(), Messages: s.broker.BufferedBytes(),
 		Work: work + s.executor.Scripts.RunningBytes(), Pinned: ks.OrphanedBytes(),
 		Arriving: s.replicator.ArrivingBytes() + s.driver.ArrivingBytes(), Staged: ks.StagedBytes(),
+		Incomplete: s.replicator.IncompleteBytes(),
 	}
 }
 

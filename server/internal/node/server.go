@@ -229,7 +229,7 @@ func New(opt Options) (*Server, error) {
 	}
 	s.memory = maxmemory.New(maxmemory.Options{
 		Keyspace: opt.Keyspace, Limit: s.keyLimit, Leased: s.leased, Map: s.replicator.Map, PrimarySlots: s.replicator.Primary, Retry: s.ownership.WakeAll, RequestEviction: opt.RemoteEvict,
-		FillsFirst: s.fillsFirst,
+		FillsFirst: s.fillsFirst, Incomplete: s.replicator.IncompleteBytes,
 	})
 	s.settings.Store(&opt.Settings)
 	s.limitOverhead()

@@ -11,7 +11,16 @@ import (
 )
 
 // WaitsForCapacity reports whether a write of n bytes to slots must wait for eviction to free memory, or for a disk.
+// It needs memory for its copies too, unless a worker has made them already.
 func (rt *Router) WaitsForCapacity(row *command.Row, n int, slots ...uint16) bool {
+	if rt.WaitsToStore(row, n, slots...) {
+		return true
+	}
+	return n >= ledger.Unit && rt.exec.Ctx.Prepared == nil && row.WaitsForMemory(0) && rt.req.Memory.WriteMustWait(n)
+}
+
+// WaitsToStore is WaitsForCapacity for a value that streams into the keyspace, and so is not copied.
+func (rt *Router) WaitsToStore(row *command.Row, n int, slots ...uint16) bool {
 	limit := rt.view.Settings.MaxMemory
 	if row.Has(command.Write) && rt.view.MustThrottle(slots) {
 		rt.journalFullAt = rt.loop.Mono()
@@ -37,7 +46,7 @@ func (rt *Router) dispatchStaged(r *request.Request) (_ request.Verdict, downSin
 	case rt.HeldBefore(slot, r.Hops):
 		return request.MustHold, 0
 	case rt.view.Local(slot):
-		if rt.mayHold(heldSize(r)) && rt.WaitsForCapacity(r.Row, r.Size(), slot) {
+		if rt.mayHold(heldSize(r)) && rt.WaitsToStore(r.Row, r.Size(), slot) {
 			return request.MustHold, 0
 		}
 		onHeap := *r // passing r to an interface would make every dispatched request escape

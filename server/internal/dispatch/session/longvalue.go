@@ -81,7 +81,7 @@ func (mgr *Manager) receiveInPlace(rd *resp.Reader, row *command.Row, slot uint1
 	if !mgr.view.Local(slot) {
 		return nil
 	}
-	mgr.router.WaitsForCapacity(row, rd.Coming(), slot) // starts to evict keys for it
+	mgr.router.WaitsToStore(row, rd.Coming(), slot) // starts to evict keys for it
 	b := mgr.exec.Receive(row, slot, rd.Coming())
 	if b != nil {
 		b.Add(rd.Divert())

@@ -66,10 +66,10 @@ func (pr *Peer) claim(id uint32, c frameClaim, mayRefuse bool) (_ bus.Sink, ok b
 	pr.claims.frames[id] = c
 	pr.charge()
 	need := pr.pieces.Missing(id) + c.copied
-	verdict := pr.mgr.req.Memory.Check(need)
+	overdue := c.deadline != 0 && now >= c.deadline
+	verdict := pr.mgr.req.Memory.Claim(&pr.claims.promised, need, overdue)
 	c.large = !pr.mgr.req.Memory.IsSmall(need)
-	outwaited := verdict == ledger.FitsLater && c.deadline != 0 && now >= c.deadline
-	c.admitted = verdict == ledger.Fits || !mayRefuse || outwaited && pr.mgr.req.Memory.MayExceed(need)
+	c.admitted = verdict == ledger.Fits || !mayRefuse
 	if !c.admitted && c.deadline == 0 {
 		c.deadline = now + pr.mgr.shared.Replicator.Options().NodeTimeout/claimPauseDivisor
 	}

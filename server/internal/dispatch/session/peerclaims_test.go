@@ -4,9 +4,12 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/dispatch/settings"
 	"github.com/ringcache/ringcache/server/internal/ledger"
@@ -126,6 +129,30 @@ func TestReplicaEvictsForArrivingValue(t *testing.T) {
 	if !primary.ReplicaIsLive(replica, nodetest.SlotOf(key)) {
 		t.Error("the replica has left the in-sync set")
 	}
+}
+
+// TestLargeWriteWaitsForEviction has an admitted write lose its memory, while a latch delays the eviction.
+func TestLargeWriteWaitsForEviction(t *testing.T) {
+	nd := nodetest.Start(t, 1, 1)[0]
+	nd.EvictAnyKey()
+	c, push := nd.Client(t), nodetest.Encode("RPUSH", "list", strings.Repeat("x", 16*mb))
+	c.Want("SETRANGE old 79999999 x", ":80000000|")
+	resize(t, nd, func(s *settings.Set) { s.Memory, s.MaxMemory, s.Hold = 256*mb, 96*mb, time.Hour })
+	c.Send(push[:len(push)-2])
+	nodetest.WaitFor(t, "the claim", func() bool { return nd.Ledger.Stats().Bytes[ledger.Requests] >= 16*mb })
+	nd.Keyspace.LockSlot(nodetest.SlotOf("old"))
+	unlock := sync.OnceFunc(func() { nd.Keyspace.UnlockSlot(nodetest.SlotOf("old")) })
+	defer unlock()
+	nd.MaxMemory.MarkFreed(clock.Mono() + 30*time.Minute) // so that eviction does not seem to stall
+	resize(t, nd, func(s *settings.Set) { s.Memory = 160 * mb })
+	c.Send(push[len(push)-2:])
+	nodetest.WaitFor(t, "the write to wait", func() (waits bool) {
+		nodetest.OnLoop(t, nd.Loops[0], func() { waits = nd.Loops[0].Sessions.Parked() == 1 })
+		return waits
+	})
+	unlock()
+	c.WantReply(":1|")
+	c.Want("EXISTS old", ":0|")
 }
 
 func TestRefusedRequestIsSentAgain(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// Options configure a [Manager]. All but the last two are required. The functions must be safe for concurrent use.
+// Options configure a [Manager]. All but the last three are required. The functions must be safe for concurrent use.
 type Options struct {
 	Keyspace *store.Keyspace
 	Limit    func() int64 // bytes that keys may take; 0 = no limit
@@ -33,6 +33,8 @@ type Options struct {
 	RequestEviction func(ctx context.Context, to ring.NodeID, req RemoteEvictionRequest) (RemoteEvictionReply, error)
 	// FillsFirst reports whether this node cannot rely on its primaries being full when it is.
 	FillsFirst func() bool
+	// Incomplete returns what has arrived of other nodes' writes, outside the keyspace.
+	Incomplete func() int64
 }
 
 // Manager enforces the memory limit of one node.
@@ -46,7 +48,10 @@ type Manager struct {
 
 // New returns a Manager. It starts no goroutines.
 func New(opt Options) *Manager {
-	return &Manager{opt: opt, remote: remoteEviction{wake: make(chan struct{}, 1)}, throttle: throttle{wake: make(chan struct{}, 1)}}
+	return &Manager{
+		opt: opt, remote: remoteEviction{wake: make(chan struct{}, 1)},
+		throttle: throttle{wake: make(chan struct{}, 1), incomplete: opt.Incomplete},
+	}
 }
 
 // SliceBudget is how long a slice of background work takes.

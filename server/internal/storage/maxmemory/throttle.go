@@ -19,12 +19,14 @@ import (
 //   - Evicting whole pages: a page holds keys of all ages.
 type throttle struct {
 	wake        chan struct{}
+	incomplete  func() int64 // see Options.Incomplete; may be nil
 	waiting     atomic.Bool  // whether any write is waiting for memory
 	need        atomic.Int64 // bytes of the largest waiting write, or that ShrinkBy wants free below the limit
-	shrinkTo    atomic.Int64 // bytes that the last ShrinkBy leaves to keys and staged values together; 0 = none
+	shrinkTo    atomic.Int64 // bytes that the last ShrinkBy leaves to keys and unstored writes together; 0 = none
 	floor       atomic.Int64 // footprint when compaction last finished, or when maxmemory was lowered since
 	bypassUntil atomic.Int64 // monotonic ns; until then writes are not held, because nothing can be freed
 	exhaustedAt atomic.Int64 // monotonic, ns: when eviction last found no key
+	startedAt   atomic.Int64 // monotonic, ns: when waiting was last set
 	lastFreed   atomic.Int64 // monotonic, ns: when memory was last freed while writes were held
 	ceiling     atomic.Int64 // temporary limit in bytes (see ceiling.go); 0 = none
 }
@@ -50,23 +52,34 @@ func (mgr *Manager) MustWait(n int64) bool {
 func (mgr *Manager) EvictFor(n int64) { mgr.MustWait(n) }
 
 // ShrinkBy starts to evict keys in the background, until they take n bytes less than now. It is for a process that
-// lacks memory, and so may go further than for a write: staged values count toward the half that stays. A replica
+// lacks memory, and so may go further than for a write: unstored writes count toward the half that stays. A replica
 // cannot refuse them, and could not hold those of several primaries in addition to a half full cache.
-func (mgr *Manager) ShrinkBy(n int64) {
+//
+// It reports whether eviction is under way, and does not just wait for a primary that is silent.
+func (mgr *Manager) ShrinkBy(n int64) (progresses bool) {
 	t, ks, limit := &mgr.throttle, mgr.opt.Keyspace, mgr.opt.Limit()
 	if limit <= 0 {
-		return
+		return false
 	}
 	need := sizing.Footprint(limit) - max(footprint(ks), ks.MemoryUsed()) + n
-	t.shrinkTo.Store(max(limit-need+ks.StagedBytes(), limit-mostAwaited(limit)))
-	t.mustWait(ks, limit, min(need, t.mostNeeded(ks, limit)))
+	t.shrinkTo.Store(max(limit-need+t.unstored(ks), limit-mostAwaited(limit)))
+	evicts := t.mustWait(ks, limit, min(need, t.mostNeeded(ks, limit)))
+	return evicts && clock.Mono()-time.Duration(max(t.startedAt.Load(), t.lastFreed.Load())) < remoteTimeout
 }
 
-// mostNeeded returns how far below the limit eviction may go. It falls as staged values are stored or discarded.
+// unstored returns the size of the writes that are arriving, and will be keys soon.
+func (t *throttle) unstored(ks *store.Keyspace) int64 {
+	if t.incomplete == nil {
+		return ks.StagedBytes()
+	}
+	return ks.StagedBytes() + t.incomplete()
+}
+
+// mostNeeded returns how far below the limit eviction may go. It falls as writes are stored or discarded.
 func (t *throttle) mostNeeded(ks *store.Keyspace, limit int64) int64 {
 	most := mostAwaited(limit)
 	if to := t.shrinkTo.Load(); to > 0 {
-		most = max(most, limit-max(0, to-ks.StagedBytes()))
+		most = max(most, limit-max(0, to-t.unstored(ks)))
 	}
 	return most
 }
@@ -111,6 +124,9 @@ func (t *throttle) mustWait(ks *store.Keyspace, limit, n int64) bool {
 	}
 	for was := t.need.Load(); n > was && !t.need.CompareAndSwap(was, n); {
 		was = t.need.Load()
+	}
+	if !t.waiting.Load() {
+		t.startedAt.Store(int64(clock.Mono()))
 	}
 	t.waiting.Store(true)
 	select {

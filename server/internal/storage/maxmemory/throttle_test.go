@@ -3,8 +3,10 @@ package maxmemory
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
@@ -122,6 +124,8 @@ func testRetriesWithoutEviction(t *testing.T, limit, need int64) {
 	}
 }
 
+func shrinkBy(mgr *Manager, n int64) { mgr.ShrinkBy(n) }
+
 // TestStagedValuesCountTowardWhatStays has a full cache receive values that it cannot refuse.
 func TestStagedValuesCountTowardWhatStays(t *testing.T) {
 	const mb, valueBytes = 1 << 20, 10_000
@@ -129,15 +133,19 @@ func TestStagedValuesCountTowardWhatStays(t *testing.T) {
 		stagedMB, keptMB int64
 		ask              func(mgr *Manager, limit int64)
 	}{
-		"a request":                        {0, 8, (*Manager).ShrinkBy},
-		"a request and some values":        {4, 4, (*Manager).ShrinkBy},
-		"a request and many values":        {12, 0, (*Manager).ShrinkBy},
+		"a request":                        {0, 8, shrinkBy},
+		"a request and some values":        {4, 4, shrinkBy},
+		"a request and many values":        {12, 0, shrinkBy},
 		"values that the process can hold": {12, 8, func(mgr *Manager, _ int64) { mgr.EvictFor(12 * mb) }},
 		"a value that is stored meanwhile": {6, 8, func(mgr *Manager, _ int64) {
 			staged := mgr.opt.Keyspace.NewStagedValue(6 * mb)
 			mgr.ShrinkBy(12 * mb)
 			staged.Discard()
 			mgr.fill(1, 0, 6*mb) // replica data, which stays
+		}},
+		"a request and incomplete writes": {2, 2, func(mgr *Manager, limit int64) {
+			mgr.throttle.incomplete = func() int64 { return 4 * mb }
+			mgr.ShrinkBy(limit)
 		}},
 		"a held write": {12, 8, func(mgr *Manager, limit int64) { mgr.MustWait(limit) }},
 	} {
@@ -159,10 +167,27 @@ func TestStagedValuesCountTowardWhatStays(t *testing.T) {
 	}
 }
 
+func TestStalledEvictionIsNotAwaited(t *testing.T) {
+	limit := int64(1 << 20)
+	mgr := newTestManager(t, &limit, store.AllKeysLRU)
+	mgr.fill(1, 0, 1<<20) // replica data
+	synctest.Test(t, func(t *testing.T) {
+		if time.Sleep(time.Hour); !mgr.ShrinkBy(limit / 2) {
+			t.Error("eviction gets no time to begin")
+		}
+		if time.Sleep(remoteTimeout); mgr.ShrinkBy(limit / 2) {
+			t.Error("eviction has freed nothing, and is still awaited")
+		}
+		if mgr.MarkFreed(clock.Mono()); !mgr.ShrinkBy(limit / 2) {
+			t.Error("eviction goes on, and is not awaited")
+		}
+	})
+}
+
 // TestLoweredLimitKeepsHalf lowers the limit while keys are about to be evicted for a staged value.
 func TestLoweredLimitKeepsHalf(t *testing.T) {
 	const mb = 1 << 20
-	for name, ask := range map[string]func(*Manager, int64){"EvictFor": (*Manager).EvictFor, "ShrinkBy": (*Manager).ShrinkBy} {
+	for name, ask := range map[string]func(*Manager, int64){"EvictFor": (*Manager).EvictFor, "ShrinkBy": shrinkBy} {
 		limit := int64(16 * mb)
 		mgr := newTestManager(t, &limit, store.AllKeysLRU)
 		ks := mgr.opt.Keyspace

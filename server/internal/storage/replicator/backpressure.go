@@ -2,6 +2,7 @@ package replicator
 
 import (
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringcache/ringcache/internal/feature"
@@ -63,27 +64,33 @@ func (in *inStream) mustSlowDown(long bool) bool {
 	return true
 }
 
-// setArriving updates the stream's part of Replicator.arriving. Ordinary traffic never changes that.
-func (in *inStream) setArriving(bytes int) {
+// addend is one stream's part of a sum of bytes over all streams.
+type addend int
+
+// set updates the sum. Ordinary traffic never changes that.
+func (a *addend) set(sum *atomic.Int64, bytes int) {
 	const unit = 256 << 10
-	if n := bytes / unit * unit; n != in.arriving {
-		in.l.rep.arriving.Add(int64(n - in.arriving))
-		in.arriving = n
+	if n := addend(bytes / unit * unit); n != *a {
+		sum.Add(int64(n - *a))
+		*a = n
 	}
 }
 
-// countArriving follows a read. An incomplete write may be copied into a prepare record, and that into keys.
+// countArriving follows a read. Only the received part of a frame counts, because its primary may stall.
 func (in *inStream) countArriving(long bool) {
-	bytes := 3 * len(in.unread)
-	if long || in.arriving > 0 {
-		bytes += in.r.PreSentNeeds()
+	in.incomplete.set(&in.l.rep.incomplete, len(in.unread))
+	if long || in.preSent > 0 {
+		in.preSent.set(&in.l.rep.preSentNeeds, in.r.PreSentNeeds())
 	}
-	in.setArriving(bytes)
 }
 
-// ArrivingBytes returns the memory that other nodes' writes need until they are applied.
+// IncompleteBytes returns what has arrived of long writes, outside the keyspace.
+func (rep *Replicator) IncompleteBytes() int64 { return rep.incomplete.Load() }
+
+// ArrivingBytes returns the memory that other nodes' writes need until they are applied. An incomplete write may be
+// copied into a prepare record, and that into keys.
 func (rep *Replicator) ArrivingBytes() int64 {
-	return rep.arriving.Load() + 2*rep.positions.InDoubtBytes()
+	return 3*rep.incomplete.Load() + rep.preSentNeeds.Load() + 2*rep.positions.InDoubtBytes()
 }
 
 // resumePaced allows a paused stream its next read, unless it waits for a cluster map.

@@ -19,14 +19,15 @@ import (
 
 // inStream is the receiving end of a primary's stream.
 type inStream struct {
-	l        *Loop
-	c        *netloop.Conn
-	peer     ring.NodeID
-	to       *target
-	r        *replication.Receiver
-	unread   []byte // received bytes: an incomplete frame, or frames that wait for a newer cluster map
-	arriving int    // its part of Replicator.arriving
-	deaf     bool   // input was discarded because the journal could not take it
+	l      *Loop
+	c      *netloop.Conn
+	peer   ring.NodeID
+	to     *target
+	r      *replication.Receiver
+	unread []byte // received bytes: an incomplete frame, or frames that wait for a newer cluster map
+	deaf   bool   // input was discarded because the journal could not take it
+
+	incomplete, preSent addend // see Replicator.ArrivingBytes
 }
 
 func (in *inStream) Data(_ *netloop.Conn, p []byte) {
@@ -142,7 +143,8 @@ func (in *inStream) Drained(*netloop.Conn) {}
 
 func (in *inStream) Close(*netloop.Conn, error) {
 	delete(in.l.inStreams, in)
-	in.setArriving(0)
+	in.incomplete.set(&in.l.rep.incomplete, 0)
+	in.preSent.set(&in.l.rep.preSentNeeds, 0)
 	in.r.Closed()
 }
 

@@ -15,6 +15,8 @@ import (
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/internal/test/testenv"
+	"github.com/ringcache/ringcache/internal/writeid"
+	"github.com/ringcache/ringcache/replication"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/command/admin"
@@ -365,6 +367,21 @@ func TestPacedStreamResumes(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestReplicaCountsReceivedPartOfFrame(t *testing.T) {
+	const size = 8 << 20
+	_, replica := startPair(t, 1, nil)
+	frame := replication.AppendEffect(nil, 0, 0, [][]byte{[]byte("RPUSH"), []byte("k"), make([]byte, 2*size)}, writeid.ID{}, nil)
+	replica.onLoops(t, func(l *Loop) {
+		for in := range l.inStreams {
+			if in.feed(frame[:size]); l.rep.IncompleteBytes() != size || l.rep.ArrivingBytes() != 3*size {
+				t.Errorf("%d bytes are incomplete, and need %d", l.rep.IncompleteBytes(), l.rep.ArrivingBytes())
+			}
+			in.c.Close(nil)
+		}
+	})
+	waitFor(t, "the frame to be forgotten", func() bool { return replica.ArrivingBytes() == 0 })
 }
 
 func TestReplicaExpectsAnnouncedValue(t *testing.T) {

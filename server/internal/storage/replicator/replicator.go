@@ -42,7 +42,8 @@ type Replicator struct {
 
 	pausedStreams atomic.Int32 // outgoing streams whose replica asks to pause writes
 	holds         atomic.Int32 // see HoldWrites
-	arriving      atomic.Int64 // what the inbound streams need; see ArrivingBytes
+	incomplete    atomic.Int64 // see IncompleteBytes
+	preSentNeeds  atomic.Int64 // what the inbound streams need for their pre-sent values
 	leaving       atomic.Bool  // see SetLeaving
 
 	mu struct {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringcache/ringcache/internal/test/oracle"
 	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
@@ -69,6 +70,12 @@ for db = 0, 2 do
 end
 return out`
 
+// withShortFloats prints the scores in a reply of Redis 7.0 as later versions do. ZUNIONSTORE can make them huge.
+func withShortFloats(reply string) string {
+	short := oracle.ShortFloats([]byte(strings.ReplaceAll(reply, "|", "\r\n")))
+	return strings.ReplaceAll(string(short), "\r\n", "|")
+}
+
 // TestRandomScriptsMatchRedis compares the replies and the resulting data of random cross-node scripts with Redis's.
 func TestRandomScriptsMatchRedis(t *testing.T) {
 	nodetest.SkipHeavy(t)
@@ -78,7 +85,7 @@ func TestRandomScriptsMatchRedis(t *testing.T) {
 		t.Helper()
 		c.Send(raw)
 		redis.Send(raw)
-		if got, want := c.Reply(), redis.Reply(); got != want {
+		if got, want := c.Reply(), withShortFloats(redis.Reply()); got != want {
 			t.Fatalf("%s\n got %.2000s\nwant %.2000s", raw, got, want)
 		}
 	}

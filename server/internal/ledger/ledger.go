@@ -71,7 +71,7 @@ type Sample struct {
 	// Arriving is what the writes that other nodes have admitted will soon take, and Staged the part of Keys that their
 	// values have taken so far. Neither can be refused, and neither stops a client.
 	Arriving, Staged int64
-	// Incomplete is what has arrived of the writes that are not staged. Arriving includes it three times.
+	// Incomplete is the size of the writes that are not staged. Arriving includes it three times.
 	Incomplete int64
 
 	Replication, Messages, Work, Pinned int64

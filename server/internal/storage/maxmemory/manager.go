@@ -33,7 +33,7 @@ type Options struct {
 	RequestEviction func(ctx context.Context, to ring.NodeID, req RemoteEvictionRequest) (RemoteEvictionReply, error)
 	// FillsFirst reports whether this node cannot rely on its primaries being full when it is.
 	FillsFirst func() bool
-	// Incomplete returns what has arrived of other nodes' writes, outside the keyspace.
+	// Incomplete returns the size of the writes of other nodes that are arriving outside the keyspace.
 	Incomplete func() int64
 }
 

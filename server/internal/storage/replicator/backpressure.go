@@ -76,15 +76,27 @@ func (a *addend) set(sum *atomic.Int64, bytes int) {
 	}
 }
 
-// countArriving follows a read. Only the received part of a frame counts, because its primary may stall.
+// countArriving follows a read. A frame counts whole from its first bytes, so that eviction has time, and no large
+// write takes its memory.
 func (in *inStream) countArriving(long bool) {
-	in.incomplete.set(&in.l.rep.incomplete, len(in.unread))
+	in.readAt = in.l.ev.Mono()
+	in.incomplete.set(&in.l.rep.incomplete, max(len(in.unread), in.r.BytesNeeded(in.unread)))
 	if long || in.preSent > 0 {
 		in.preSent.set(&in.l.rep.preSentNeeds, in.r.PreSentNeeds())
 	}
 }
 
-// IncompleteBytes returns what has arrived of long writes, outside the keyspace.
+// stallTime is how long a stream may be silent before the rest of its frame is no longer expected.
+const stallTime = time.Second
+
+// uncountIfStalled lets the keys have the memory that a stalled primary does not use.
+func (in *inStream) uncountIfStalled(now time.Duration) {
+	if now-in.readAt >= stallTime {
+		in.incomplete.set(&in.l.rep.incomplete, len(in.unread))
+	}
+}
+
+// IncompleteBytes returns the size of the long writes that are arriving outside the keyspace.
 func (rep *Replicator) IncompleteBytes() int64 { return rep.incomplete.Load() }
 
 // ArrivingBytes returns the memory that other nodes' writes need until they are applied. An incomplete write may be

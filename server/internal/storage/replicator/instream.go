@@ -27,7 +27,8 @@ type inStream struct {
 	unread []byte // received bytes: an incomplete frame, or frames that wait for a newer cluster map
 	deaf   bool   // input was discarded because the journal could not take it
 
-	incomplete, preSent addend // see Replicator.ArrivingBytes
+	incomplete, preSent addend        // see Replicator.ArrivingBytes
+	readAt              time.Duration // monotonic
 }
 
 func (in *inStream) Data(_ *netloop.Conn, p []byte) {

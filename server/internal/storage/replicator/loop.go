@@ -123,6 +123,7 @@ func (l *Loop) Tick() {
 		in.requestPings(now)
 		in.reportSynced() // in case that the loop's queue was full
 		in.reportBackpressure()
+		in.uncountIfStalled(now)
 		if in.deaf && !l.rep.ignoresStreams() {
 			in.c.Close(nil) // the primary reconnects, and resends what was discarded
 		}

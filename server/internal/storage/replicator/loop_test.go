@@ -369,14 +369,19 @@ func TestPacedStreamResumes(t *testing.T) {
 	})
 }
 
-func TestReplicaCountsReceivedPartOfFrame(t *testing.T) {
-	const size = 8 << 20
+func TestReplicaExpectsWholeFrameUnlessItStalls(t *testing.T) {
+	const size, received = 8 << 20, 1 << 20
 	_, replica := startPair(t, 1, nil)
-	frame := replication.AppendEffect(nil, 0, 0, [][]byte{[]byte("RPUSH"), []byte("k"), make([]byte, 2*size)}, writeid.ID{}, nil)
+	frame := replication.AppendEffect(nil, 0, 0, [][]byte{[]byte("RPUSH"), []byte("k"), make([]byte, size)}, writeid.ID{}, nil)
 	replica.onLoops(t, func(l *Loop) {
 		for in := range l.inStreams {
-			if in.feed(frame[:size]); l.rep.IncompleteBytes() != size || l.rep.ArrivingBytes() != 3*size {
+			in.feed(frame[:received])
+			if l.Tick(); l.rep.IncompleteBytes() != size || l.rep.ArrivingBytes() != 3*size {
 				t.Errorf("%d bytes are incomplete, and need %d", l.rep.IncompleteBytes(), l.rep.ArrivingBytes())
+			}
+			in.readAt -= stallTime
+			if l.Tick(); l.rep.IncompleteBytes() != received {
+				t.Errorf("%d bytes of a stalled frame count", l.rep.IncompleteBytes())
 			}
 			in.c.Close(nil)
 		}

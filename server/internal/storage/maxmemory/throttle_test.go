@@ -172,10 +172,10 @@ func TestStalledEvictionIsNotAwaited(t *testing.T) {
 	mgr := newTestManager(t, &limit, store.AllKeysLRU)
 	mgr.fill(1, 0, 1<<20) // replica data
 	synctest.Test(t, func(t *testing.T) {
-		if time.Sleep(time.Hour); !mgr.ShrinkBy(limit / 2) {
+		if synctest.Sleep(time.Hour); !mgr.ShrinkBy(limit / 2) {
 			t.Error("eviction gets no time to begin")
 		}
-		if time.Sleep(remoteTimeout); mgr.ShrinkBy(limit / 2) {
+		if synctest.Sleep(remoteTimeout); mgr.ShrinkBy(limit / 2) {
 			t.Error("eviction has freed nothing, and is still awaited")
 		}
 		if mgr.MarkFreed(clock.Mono()); !mgr.ShrinkBy(limit / 2) {

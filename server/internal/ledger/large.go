@@ -96,7 +96,8 @@ func (l *Ledger) evictsFor(write int64) bool {
 	need := l.used() + promised + rounding + m.arriving
 	// If it can, eviction frees more than need, so that the wait ends also while other clients refill the cache.
 	lack := m.lack(need)
-	return m.evicts && m.holdsWrites && need > m.Spare && lack > 0 && l.opt.Evict(lack)
+	mayWait, evictionHelps := m.evicts && m.holdsWrites, need > m.Spare && lack > 0
+	return mayWait && evictionHelps && l.opt.Evict(lack)
 }
 
 // fitsLarge reports whether a request of n bytes may take the ledger to after bytes. If not, it starts to free what is

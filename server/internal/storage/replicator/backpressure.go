@@ -86,7 +86,7 @@ func (in *inStream) countArriving(long bool) {
 	}
 }
 
-// stallTime is how long a stream may be silent before the rest of its frame is no longer expected.
+// stallTime is the silence after which only the received part of a frame counts.
 const stallTime = time.Second
 
 // uncountIfStalled lets the keys have the memory that a stalled primary does not use.

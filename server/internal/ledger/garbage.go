@@ -33,6 +33,7 @@ type Heap struct {
 
 type garbage struct {
 	peak        int64 // highest usage since the last collection began
+	framePeak   int64 // the same for a replica's long frames
 	uncollected int64 // the garbage that the running collection will free
 	collecting  bool
 	collectedAt time.Duration
@@ -43,14 +44,15 @@ type garbage struct {
 	leastKeys, keysAtRead int64  // the lowest Sample.OffHeap since that has changed, and since it was read
 }
 
-// buffered returns the bytes that will become garbage.
-func (l *Ledger) buffered() int64 { return l.used() + l.marks.Load().incomplete }
-
-func (l *Ledger) garbageBytes() int64 { return max(0, l.mu.peak-l.buffered()) + l.mu.uncollected }
+// garbageBytes keeps requests and frames apart, so that the growth of one does not hide the garbage of the other.
+func (l *Ledger) garbageBytes() int64 {
+	requests, frames := l.mu.peak-l.used(), l.mu.framePeak-l.marks.Load().incomplete
+	return max(0, requests) + max(0, frames) + l.mu.uncollected
+}
 
 func (l *Ledger) noteGarbage(m *marks, now time.Duration) {
 	used := l.used()
-	l.mu.peak = max(l.mu.peak, used+m.incomplete)
+	l.mu.peak, l.mu.framePeak = max(l.mu.peak, used), max(l.mu.framePeak, m.incomplete)
 	l.peak.Store(max(l.peak.Load(), used))
 	free := m.Spare - used - 2*m.incomplete // which is copied into keys
 	if now-l.mu.collectedAt >= collectInterval {
@@ -124,7 +126,8 @@ func (l *Ledger) collect() {
 	if l.mu.collecting {
 		return
 	}
-	l.mu.collecting, l.mu.uncollected, l.mu.peak = true, l.garbageBytes(), l.buffered()
+	l.mu.collecting, l.mu.uncollected = true, l.garbageBytes()
+	l.mu.peak, l.mu.framePeak = l.used(), l.marks.Load().incomplete
 	l.opt.Collect(func() {
 		l.mu.Lock()
 		l.mu.collecting, l.mu.overflows, l.mu.uncollected, l.mu.collectedAt = false, false, 0, l.opt.Now()

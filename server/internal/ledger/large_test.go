@@ -307,6 +307,22 @@ func TestAppliedFrameIsCollectedForNext(t *testing.T) {
 	}
 }
 
+// TestFrameDoesNotHideGarbage has a frame arrive after a request has ended. It cannot reuse the request's buffers.
+func TestFrameDoesNotHideGarbage(t *testing.T) {
+	f := newFixture(t)
+	var c Charge
+	f.loops[0].Set(&c, Forwarding, 30*mb)
+	f.pass(0)
+	f.loops[0].Set(&c, Forwarding, 0)
+	if f.pass(0); f.finish != nil {
+		t.Fatal("the garbage is collected before it is in the way")
+	}
+	f.state.Arriving, f.state.Incomplete = 60*mb, 20*mb
+	if f.pass(0); f.loops[1].Check(60*mb) == Fits || f.finish == nil {
+		t.Errorf("a request does not wait for a collection: %+v", f.Stats())
+	}
+}
+
 func TestOverflowingHeapStopsOverdrafts(t *testing.T) {
 	f := newFixture(t)
 	f.state.OffHeap, f.heap = f.state.Keys, Heap{Resident: 130 * mb, Unused: 8 * mb, Cycles: 1}

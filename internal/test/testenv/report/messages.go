@@ -18,8 +18,8 @@ const (
 const excerptPrefix = "  | "
 
 var (
-	// messageStart matches the first line of a message of t.Log or t.Error, of a crash, or of a race report.
-	messageStart = regexp.MustCompile(`^(    \S+\.go:\d+: |panic: |fatal error: |WARNING: DATA RACE)`)
+	// messageStart matches the first line of a message of t.Log or t.Error, of a crash, or of either access in a race.
+	messageStart = regexp.MustCompile(`^(    \S+\.go:\d+: |panic: |fatal error: |Previous .* by .*:\n|` + raceMarker + `)`)
 	// logStart matches the first line of a message that holds the log of a process.
 	logStart = regexp.MustCompile(`^    \S+\.go:\d+: log of `)
 )

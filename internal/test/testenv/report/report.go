@@ -16,6 +16,8 @@ const (
 	modulePrefix = "github.com/ringcache/ringcache/"
 	// lacksMarker begins the message of testenv.Missing.
 	lacksMarker = ": this machine lacks "
+	// raceMarker is the first line of the race detector's report.
+	raceMarker = "WARNING: DATA RACE"
 	// slowestShown is the number of tests in the list of the slowest.
 	slowestShown = 10
 	// maxOutputLines bounds the output that is kept of one test. The first half and the latest lines are kept.
@@ -72,10 +74,7 @@ func (r *report) handle(e event) {
 	case "build-output":
 		fmt.Fprint(r.out, e.Output)
 	case "output":
-		if len(r.output[t]) == maxOutputLines {
-			r.output[t] = slices.Replace(r.output[t], maxOutputLines/2, maxOutputLines*3/4, "[lines left out]\n")
-		}
-		r.output[t] = append(r.output[t], e.Output)
+		r.keep(t, e.Output)
 	case "pass", "fail", "skip":
 		if t.name == "" {
 			r.endPackage(t, e.Action)
@@ -86,10 +85,23 @@ func (r *report) handle(e event) {
 	}
 }
 
+// keep adds lines to the output of a test or a package.
+func (r *report) keep(t test, lines ...string) {
+	for _, line := range lines {
+		if len(r.output[t]) == maxOutputLines {
+			r.output[t] = slices.Replace(r.output[t], maxOutputLines/2, maxOutputLines*3/4, "[lines left out]\n")
+		}
+		r.output[t] = append(r.output[t], line)
+	}
+}
+
 func (r *report) endTest(t test, e event) {
 	if e.Action == "fail" {
 		top, _, _ := strings.Cut(t.name, "/")
 		r.print(t, test{t.pkg, top})
+	} else if slices.Contains(r.output[t], raceMarker+"\n") {
+		// A race that is found between two tests fails only their package, but one of them may get the report.
+		r.keep(test{pkg: t.pkg}, r.output[t]...)
 	}
 	for _, line := range r.output[t] {
 		if _, what, ok := strings.Cut(strings.TrimSpace(line), lacksMarker); ok && e.Action == "skip" {

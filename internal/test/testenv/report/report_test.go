@@ -91,3 +91,33 @@ func TestReportRepeatsMessagesWithoutLogs(t *testing.T) {
 		}
 	}
 }
+
+func TestReportShowsRaceBetweenTests(t *testing.T) {
+	const race = `==================
+WARNING: DATA RACE
+Write at 0x01 by goroutine 7:
+  a.write()
+      a/a.go:1 +0x1
+  a.caller()
+      a/a.go:2 +0x1
+
+Previous read at 0x01 by main goroutine:
+  a.read()
+      a/a.go:3 +0x1
+
+==================
+`
+	var out strings.Builder
+	r := newReport(&out)
+	for line := range strings.Lines(race) {
+		r.handle(event{Action: "output", Package: "a", Test: "TestNext", Output: line})
+	}
+	r.handle(event{Action: "skip", Package: "a", Test: "TestNext"})
+	r.handle(event{Action: "fail", Package: "a"})
+	r.summarize(0, &cpuTime{}, 0)
+	for _, want := range []string{race, "FAILED: a \n  | WARNING: DATA RACE\n", "  | a/a.go:1 +0x1\n", "  | a/a.go:3 +0x1\n"} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("the report lacks %q", want)
+		}
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -199,7 +200,9 @@ func TestVirtualPipelineEqualsSerial(t *testing.T) {
 	testenv.CheckOnly(t, "it boots whole nodes")
 	all := testenv.Seeds(t, testenv.Iterations(500, 8))
 	seeds := make(chan uint64) // from outside virtual time, in which RINGCACHE_FAULTS_FOR would pass too soon
-	go func() {
+	var feeding sync.WaitGroup
+	t.Cleanup(feeding.Wait) // the iterator uses t, so it must end with the test, even one that is skipped
+	feeding.Go(func() {
 		defer close(seeds)
 		for seed := range all {
 			select {
@@ -208,7 +211,7 @@ func TestVirtualPipelineEqualsSerial(t *testing.T) {
 				return
 			}
 		}
-	}()
+	})
 	boottest.RunWithRTT(t, zoneRTT, 3, boottest.Settings{"appendonly": "no"}, func(c *boottest.Cluster) {
 		for seed := range seeds {
 			nc, err := c.DialNode(int(seed % 3))

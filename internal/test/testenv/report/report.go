@@ -99,9 +99,9 @@ func (r *report) endTest(t test, e event) {
 	if e.Action == "fail" {
 		top, _, _ := strings.Cut(t.name, "/")
 		r.print(t, test{t.pkg, top})
-	} else if slices.Contains(r.output[t], raceMarker+"\n") {
+	} else if race := slices.Index(r.output[t], raceMarker+"\n"); race >= 0 {
 		// A race that is found between two tests fails only their package, but one of them may get the report.
-		r.keep(test{pkg: t.pkg}, r.output[t]...)
+		r.keep(test{pkg: t.pkg}, r.output[t][race:]...)
 	}
 	for _, line := range r.output[t] {
 		if _, what, ok := strings.Cut(strings.TrimSpace(line), lacksMarker); ok && e.Action == "skip" {
@@ -135,7 +135,8 @@ func (r *report) endPackage(pkg test, action string) {
 			}
 		}
 		r.print(pkg, pkg)
-		if !slices.ContainsFunc(r.failed, func(t test) bool { return t.pkg == pkg.pkg }) {
+		testFailed := slices.ContainsFunc(r.failed, func(t test) bool { return t.pkg == pkg.pkg })
+		if !testFailed || slices.Contains(r.reasons[pkg], raceMarker) {
 			r.failed = append(r.failed, pkg)
 		}
 	}

@@ -93,8 +93,7 @@ func TestReportRepeatsMessagesWithoutLogs(t *testing.T) {
 }
 
 func TestReportShowsRaceBetweenTests(t *testing.T) {
-	const race = `==================
-WARNING: DATA RACE
+	const race = `WARNING: DATA RACE
 Write at 0x01 by goroutine 7:
   a.write()
       a/a.go:1 +0x1
@@ -109,7 +108,8 @@ Previous read at 0x01 by main goroutine:
 `
 	var out strings.Builder
 	r := newReport(&out)
-	for line := range strings.Lines(race) {
+	r.handle(event{Action: "fail", Package: "a", Test: "TestOther"})
+	for line := range strings.Lines(strings.Repeat("    a_test.go:1: a message\n", maxExcerptLines) + race) {
 		r.handle(event{Action: "output", Package: "a", Test: "TestNext", Output: line})
 	}
 	r.handle(event{Action: "skip", Package: "a", Test: "TestNext"})

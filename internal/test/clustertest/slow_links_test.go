@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -22,20 +23,20 @@ func TestLargeValuesOnSlowLinks(t *testing.T) {
 				net.Throttle(n, speed)
 			}
 			ctx, cancel := context.WithCancel(context.Background())
+			var writing sync.WaitGroup
+			defer writing.Wait()
 			defer cancel()
-			writes := make(chan int64)
-			go func() { // an unpipelined background writer
+			writes := 0
+			writing.Go(func() { // an unpipelined background writer
 				small := c.Nodes[0].Client()
-				n := int64(0)
 				for ctx.Err() == nil {
 					if err := small.Incr(context.Background(), "small").Err(); err != nil {
-						t.Errorf("INCR after %d: %v", n, err)
+						t.Errorf("INCR after %d: %v", writes, err)
 						break
 					}
-					n++
+					writes++
 				}
-				writes <- n
-			}()
+			})
 			value := bytes.Repeat([]byte("0123456789abcdef"), 100<<20/16)
 			large := c.nodeWithout("large").Client(func(o *redis.Options) { o.ReadTimeout, o.WriteTimeout = 5*time.Minute, 5*time.Minute })
 			if err := large.Set(ctx, "large", value, 0).Err(); err != nil {
@@ -45,8 +46,9 @@ func TestLargeValuesOnSlowLinks(t *testing.T) {
 				t.Fatalf("GET: %d bytes, %v", len(got), err)
 			}
 			cancel()
-			if n, got := <-writes, c.Nodes[1].Client().Get(context.Background(), "small").Val(); got != fmt.Sprint(n) {
-				t.Errorf("%d writes of others were acknowledged, and %s are there", n, got)
+			writing.Wait()
+			if got := c.Nodes[1].Client().Get(context.Background(), "small").Val(); got != fmt.Sprint(writes) {
+				t.Errorf("%d writes of others were acknowledged, and %s are there", writes, got)
 			}
 			after, err := c.Nodes[0].Status(context.Background())
 			if err != nil {

@@ -88,7 +88,11 @@ func TestVirtualScriptGroupAppliesOnce(t *testing.T) {
 						dying.allow(frames)
 						dying.dropAcksAfter(1)
 						c.Send(strings.Repeat(nodetest.Eval(moveScript, keys[:]...), calls))
-						nodetest.WaitFor(t, "the group to prepare", func() bool { return dying.passed() == frames && other.passed() >= prepareFrames })
+						nodetest.WaitFor(t, "the group to prepare", func() bool {
+							// In real time, a stall can change the frames, so that the cut holds up the other primary.
+							otherIsReady := other.passed() >= prepareFrames || !netloop.Portable
+							return dying.passed() == frames && otherIsReady
+						})
 						killFirst(nodes, proxies, l, keys)
 						nodetest.ChangeMap(nodes[1:], func(m *ring.Map) {
 							if e := &m.Slots[nodetest.SlotOf("to")]; e.IsInSync(0) {

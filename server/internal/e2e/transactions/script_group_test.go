@@ -89,7 +89,7 @@ func TestVirtualScriptGroupAppliesOnce(t *testing.T) {
 						dying.dropAcksAfter(1)
 						c.Send(strings.Repeat(nodetest.Eval(moveScript, keys[:]...), calls))
 						nodetest.WaitFor(t, "the group to prepare", func() bool {
-							// In real time, a stall can change the frames, so that the cut holds up the other primary.
+							// In real time, a stall can evict a script from its group. Then the other primary prepares nothing.
 							otherIsReady := other.passed() >= prepareFrames || !netloop.Portable
 							return dying.passed() == frames && otherIsReady
 						})

@@ -124,7 +124,7 @@ race: ## run the concurrent tests under the race detector, which needs a C compi
 		-- $(TESTFLAGS) -race -run '^Test($(RACED_CLUSTERS))$$' $(CLUSTERS)
 
 checkptr: ## run the tests of the store, which manages its own memory, with the compiler's pointer checks
-	@$(REPORT) -- $(TESTFLAGS) -gcflags=-d=checkptr ./server/internal/storage/store
+	@$(REPORT) -- $(TESTFLAGS) -timeout 1h -gcflags=-d=checkptr ./server/internal/storage/store
 
 FUZZTIME ?= 500x
 

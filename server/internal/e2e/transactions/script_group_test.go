@@ -89,7 +89,7 @@ func TestVirtualScriptGroupAppliesOnce(t *testing.T) {
 						dying.dropAcksAfter(1)
 						c.Send(strings.Repeat(nodetest.Eval(moveScript, keys[:]...), calls))
 						nodetest.WaitFor(t, "the group to prepare", func() bool {
-							// In real time, a stall can evict a script from its group. Then the other primary prepares nothing.
+							// If a real stall evicts a script from its group, the other primary prepares nothing.
 							otherIsReady := other.passed() >= prepareFrames || !netloop.Portable
 							return dying.passed() == frames && otherIsReady
 						})
